@@ -2,7 +2,7 @@
 #
 #     docker build -f deploy/Dockerfile -t dcache .
 
-# Compiles TypeScript and the native packages; nothing of its tools is in the image.
+# Compiles TypeScript and the native packages; its tools are not in the final image.
 FROM node:22-bookworm-slim AS build
 RUN apt-get update \
     && apt-get install -y --no-install-recommends python3 make g++ \
@@ -14,7 +14,7 @@ COPY . .
 RUN npm run build && npm prune --omit=dev --no-audit --no-fund
 
 FROM node:22-bookworm-slim
-# As the first process it passes signals on, so that Ctrl-C and `docker stop` end any command from its first moment on.
+# As PID 1 it forwards signals, so that Ctrl-C and `docker stop` stop any command, even during startup.
 RUN apt-get update && apt-get install -y --no-install-recommends tini && rm -rf /var/lib/apt/lists/*
 ENV NODE_ENV=production
 WORKDIR /app
@@ -27,10 +27,10 @@ COPY --from=build /app/CHANGELOG.md /app/CONTRIBUTING.md ./
 COPY --from=build /app/bundle ./bundle
 COPY --from=build /app/dist ./dist
 COPY --from=build /app/node_modules ./node_modules
-# A named volume that is mounted here takes over this owner.
+# A named volume that is mounted here inherits this owner.
 RUN ln -s /app/bin/dcache /usr/local/bin/dcache && mkdir /data && chown node:node /data
 USER node
-# In a container loopback is of use to nobody; --advertise-host and --peers say how the others reach this node.
+# Loopback is unreachable from outside a container. --advertise-host and --peers set how peers reach this node.
 ENV DCACHE_LISTEN=0.0.0.0:7101 \
     DCACHE_CONTROL_LISTEN=0.0.0.0:7201 \
     DCACHE_HTTP_LISTEN=0.0.0.0:7401 \
@@ -39,7 +39,7 @@ ENV DCACHE_LISTEN=0.0.0.0:7101 \
 # The Redis port (7501) and the Sentinel port (7701) stay on loopback unless DCACHE_REDIS_LISTEN and DCACHE_SENTINEL_LISTEN open them.
 EXPOSE 7101 7201 7301 7401 7501 7701
 VOLUME /data
-# A node that refills or waits for others answers 503 here, and is not to be killed for it: nothing restarts on "unhealthy" by itself.
+# A node that is resyncing or waiting for peers returns 503 here, and must not be killed for it. Docker does not restart "unhealthy" containers.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 \
     CMD ["node", "-e", "const way = process.env.DCACHE_TLS_CERT ? 'https' : 'http'; require(way).get(way + '://127.0.0.1:7401/healthz', { rejectUnauthorized: false }, (answer) => process.exit(answer.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
 STOPSIGNAL SIGTERM

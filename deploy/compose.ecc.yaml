@@ -2,7 +2,7 @@
 #
 #     docker compose -f deploy/compose.ecc.yaml up --build --detach --no-recreate
 #
-# Without --no-recreate, `up` stops all nodes at once after a change, and nobody is served until they are back. docs/operations/upgrade.md says how to change them one by one.
+# Without --no-recreate, `up` restarts all nodes together after a change, which causes downtime. docs/operations/upgrade.md describes a rolling upgrade.
 
 x-node: &node
   image: dcache
@@ -12,7 +12,7 @@ x-node: &node
   restart: unless-stopped
   # Set this in production: each node derives its own memory limit from it (docs/operations/sizing.md).
   # mem_limit: 2g
-  # SIGTERM hands over what the node leads. While another node refills, it waits: killed before that, it takes values along.
+  # SIGTERM starts a graceful handover, which waits for any resync of another node. Killing the node earlier can lose data.
   stop_grace_period: 1h
 
 x-environment: &environment
@@ -21,7 +21,7 @@ x-environment: &environment
   DCACHE_REDIS_LISTEN: '0.0.0.0:7501'
   DCACHE_SENTINEL_LISTEN: '0.0.0.0:7701'
   DCACHE_SUPERVISED: 'true'
-  # Without certificates and users: the network of these containers is their own.
+  # There is no TLS or authentication, because these containers have a private network.
   DCACHE_INSECURE: 'true'
   DCACHE_DATA_LISTEN: '0.0.0.0:7301'
   DCACHE_K: '3'

@@ -10,7 +10,7 @@ x-node: &node
   restart: unless-stopped
   # Set this in production: each node derives its own memory limit from it (docs/operations/sizing.md).
   # mem_limit: 2g
-  # SIGTERM hands over what the node leads, which takes a moment.
+  # SIGTERM starts a graceful handover, which takes a moment.
   stop_grace_period: 30s
 
 x-environment: &environment
@@ -19,7 +19,7 @@ x-environment: &environment
   DCACHE_REDIS_LISTEN: '0.0.0.0:7501'
   DCACHE_SENTINEL_LISTEN: '0.0.0.0:7701'
   DCACHE_SUPERVISED: 'true'
-  # Without certificates and users: the network of these containers is their own.
+  # There is no TLS or authentication, because these containers have a private network.
   DCACHE_INSECURE: 'true'
 
 # The Sentinel ports return the published addresses, which suit clients on the host. For Sentinel clients in the network of these

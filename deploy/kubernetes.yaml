@@ -17,7 +17,7 @@ spec:
     - { name: redis, port: 7501 }
     - { name: sentinel, port: 7701 }
 ---
-# The names of the nodes. They have to find each other before any of them is ready.
+# This service gives the nodes DNS names. They must resolve before any node is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -35,7 +35,7 @@ spec:
     - { name: redis, port: 7501 }
     - { name: sentinel, port: 7701 }
 ---
-# Whoever drains machines may take away as many nodes at once as may fail.
+# A drain may evict as many nodes at a time as the cluster tolerates.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -54,7 +54,7 @@ spec:
   serviceName: dcache-nodes
   replicas: 5
   podManagementPolicy: Parallel
-  # One after the other, each when the one before has everything that it should.
+  # Pods are replaced one at a time, each once the previous one is in sync.
   updateStrategy: { type: RollingUpdate }
   minReadySeconds: 5
   selector:
@@ -63,7 +63,7 @@ spec:
     metadata:
       labels: { app: dcache }
     spec:
-      # SIGTERM hands over what the node leads. While another node refills, it waits: killed before that, it takes values along.
+      # SIGTERM starts a graceful handover, which waits for any resync of another node. Killing the node earlier can lose data.
       # The hour is an upper bound: the cluster autoscaler waits 600 s by default, and a graceful node shutdown may allow only 15 s.
       terminationGracePeriodSeconds: 3600
       securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
@@ -81,7 +81,7 @@ spec:
       containers:
         - name: dcache
           image: dcache
-          # Else Kubernetes asks a registry for an image without a tag, also where it was loaded by hand.
+          # Otherwise Kubernetes pulls an untagged image from a registry, even if it was loaded manually.
           imagePullPolicy: IfNotPresent
           env:
             - name: DCACHE_ID
@@ -109,7 +109,7 @@ spec:
             - name: DCACHE_SENTINEL_MASTER_ADVERTISE
               value: $(DCACHE_ID).dcache-nodes.$(POD_NAMESPACE).svc
             - { name: DCACHE_CLUSTER_SECRET_FILE, value: /secrets/cluster-secret }
-            # Clients of other pods are served in plain text, whoever they are. With users or certificates, take this away.
+            # This accepts unauthenticated plaintext clients from other pods. Remove it once there are users or certificates.
             - { name: DCACHE_INSECURE, value: 'true' }
           ports:
             - { name: client, containerPort: 7101 }
@@ -118,15 +118,15 @@ spec:
             - { name: http, containerPort: 7401 }
             - { name: redis, containerPort: 7501 }
             - { name: sentinel, containerPort: 7701 }
-          # Until every machine knows that nobody is to be sent here any more.
+          # The delay lets every machine remove this pod from its endpoints.
           lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
-          # Whether the process answers, whatever its peers do.
+          # Liveness checks that the process responds, regardless of its peers.
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Whether it has all of its part, so that the next one may be stopped.
+          # Readiness checks that the node is in sync, so that the next one may be stopped.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2

@@ -1,4 +1,4 @@
-/** What `import ... from 'dcache'` gives. */
+/** Defines the public exports of `import ... from 'dcache'`. */
 export { DcacheClient, type KeyState, type SetResult, type Versioned } from './client/client.js';
 export { bufferCodec, jsonCodec, jsonCodecOf, stringCodec, type Codec } from './client/codec.js';
 export type { JsonValue } from './client/json-types.js';

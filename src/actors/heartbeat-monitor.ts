@@ -1,15 +1,17 @@
 /**
- * The heartbeat monitor, in the control thread of the node that leads Raft in ecc mode: knows from their heartbeats which nodes are up, answers
- * them with leases, and proposes changes of the cluster map (docs/internals/replication.md). One for each time of leading: it begins without knowing
- * anybody, grants at once, and ends with it. Who gets a lease and what is to change is decided by cluster/map/node-observer.ts, which is pure.
+ * The heartbeat monitor runs on the control thread of the Raft leader in ecc mode. It tracks which nodes are up from
+ * their heartbeats, replies with leases, and proposes changes to the cluster map (docs/internals/replication.md). There
+ * is one instance per leadership: it starts without knowing any node, grants leases immediately, and stops with the
+ * leadership. The pure cluster/map/node-observer.ts decides on leases and map changes.
  *
- * Is told: heartbeats, what Raft has applied, answers of the quorum. Tells: each node its HeartbeatReply; Raft each MapCommand to propose.
+ * Inputs: heartbeats, applied Raft entries, and replies from the quorum. Outputs: a HeartbeatReply to each node, and
+ * each MapCommand for Raft to propose.
  *
- * Invariants: a command is planned only on a map to which everything committed, an entry of this term included, has been
- * applied, and one at a time for a group; so the group that it was planned from is the one it will be applied to. Commands of
- * several groups are under way together: a node that leaves or is missed is in many, and each would wait for a round of Raft. One
- * that concerns all groups goes alone. Quorum contact (I4(b)) is the time at which the newest *confirmed* question to the
- * quorum was asked.
+ * Invariants: a command is planned only on a map that reflects all committed entries, including one of this term, and
+ * only one command per group is in flight. A command is therefore applied to the same group state that it was planned
+ * from. Commands for different groups run concurrently, because a node that leaves or fails is in many groups, and each
+ * would otherwise wait for a Raft round. A command that affects all groups runs alone. Quorum contact (I4(b)) is the
+ * time at which the newest *confirmed* quorum check was sent.
  */
 import type { NodeId } from '../base/ids.js';
 import type { LogFields, Logger } from '../base/log.js';
@@ -32,31 +34,33 @@ import type { Scheduler } from './runtime/scheduler.js';
 
 export interface HeartbeatMonitorDeps {
   readonly ecc: EccOptions;
-  /** Of this node. */
+  /** This node's incarnation. */
   readonly incarnation: number;
-  /** In which this node leads. */
+  /** The term in which this node is leader. */
   readonly term: number;
   readonly raft: Pick<RaftStateMachine, 'propose' | 'readIndex' | 'status' | 'patience'>;
   readonly scheduler: Scheduler;
-  /** From one question to the quorum to the next if Raft sends no heartbeats. */
+  /** The interval between quorum checks if Raft sends no heartbeats. */
   readonly latestMs: number;
   readonly logger: Logger;
-  /** As this node has applied it. */
+  /** Returns the map as applied on this node. */
   readonly map: () => ClusterMap;
   readonly dictionaries: () => Dictionaries;
-  /** Nodes that belong to the cluster. */
+  /** Returns the members of the cluster. */
   readonly members: () => readonly NodeId[];
   readonly clusterVersion: () => number;
-  /** Whether the cluster is founded and everything committed has been applied here, an entry of this term included. */
+  /**
+   * Returns whether the cluster is founded and this node has applied all committed entries, including one of this term.
+   */
   readonly isCaughtUp: () => boolean;
 }
 
 interface Proposed {
   readonly index: number;
   readonly type: string;
-  /** Undefined: all. */
+  /** Undefined if the command affects all groups. */
   readonly group: number | undefined;
-  /** That it was planned from. */
+  /** The map that the command was planned from. */
   readonly map: ClusterMap;
 }
 
@@ -65,16 +69,16 @@ export class HeartbeatMonitor {
   readonly losses: DataLosses;
   readonly drains: NodeDrains;
   private readonly observer: NodeObserver;
-  /** Questions to the quorum that wait, oldest first. Raft gives up leading long before there are many. */
+  /** The pending quorum checks, oldest first. Raft steps down long before many accumulate. */
   private questions: { readonly sequence: number; readonly askedMs: number }[] = [];
   private lastQuestion = 0;
-  /** Where the log ended when this node began to lead. */
+  /** The last log index when this node became the leader. */
   private readonly firstIndex: number;
   private quorumContactMs = Number.NEGATIVE_INFINITY;
-  /** Commands under way, in the log and not applied: one a group at most, or one of all groups. */
+  /** The commands that are in the log but not yet applied: at most one per group, or a single one for all groups. */
   private proposed: readonly Proposed[] = [];
   private readonly timer: CompanionTimer;
-  /** What is new is planned for in a moment. */
+  /** Set during a short pause, after which new observations are planned for. */
   private isPausing = false;
   private stopped = false;
 
@@ -108,7 +112,7 @@ export class HeartbeatMonitor {
     this.timer.start();
   }
 
-  /** This thread is awake, and Raft may have something to tell the others anyway. */
+  /** Runs the periodic check if it is nearly due, since this thread is awake and Raft may be sending anyway. */
   onAwake(): void {
     this.timer.onAwake();
   }
@@ -120,7 +124,7 @@ export class HeartbeatMonitor {
     this.maybeDropDictionary();
   }
 
-  /** What is under way already has no effect the second time. */
+  /** Proposes dropping an unused dictionary. Repeating a proposal that is in flight has no effect. */
   private maybeDropDictionary(): void {
     const { raft, scheduler, dictionaries, map, isCaughtUp } = this.deps;
     if (dictionaries().list.length < 2 || !isCaughtUp()) return;
@@ -136,7 +140,10 @@ export class HeartbeatMonitor {
     this.drains.stop();
   }
 
-  /** A member's, known to be its own. Undefined when its sender's life is over. */
+  /**
+   * Handles a heartbeat whose sender is verified to be that member. Returns undefined if the sender's incarnation is
+   * obsolete.
+   */
   onHeartbeat(heartbeat: Heartbeat): HeartbeatReply | undefined {
     const nowMs = this.deps.scheduler.nowMs();
     const isNews = this.observer.isNews(heartbeat, nowMs);
@@ -148,7 +155,7 @@ export class HeartbeatMonitor {
     return reply;
   }
 
-  /** A question of this node has been answered; it may be somebody else's. */
+  /** Handles a read-index reply for this node, which may belong to another component. */
   onReadState({ context }: ReadState): void {
     const { incarnation, term } = this.deps;
     const sequence = sequenceOfContactContext(context, incarnation, term);

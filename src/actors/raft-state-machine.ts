@@ -1,12 +1,13 @@
 /**
- * The Raft state machine, in the control thread: carries out what the Raft core (raft/) decides. Writes to the log, sends messages, hands
- * committed entries on. Is told: its public methods. Tells: RaftEvents.
+ * The Raft state machine runs on the control thread and carries out the decisions of the Raft core (raft/). It writes
+ * the log, sends messages, and passes on committed entries. Inputs: its public methods. Outputs: RaftEvents.
  *
- * Everything that arrives in one turn of the event loop is stepped first and carried out together at its end (`pump`), so
- * that one flush of the log serves all of it. The core runs with asynchronous storage writes: application happens on another
- * thread, and in ecc mode so do the writes (raft/write-behind-log.ts). In raft mode a write is made durable here and now.
+ * All input of one event-loop iteration is stepped first and carried out together at the end (`pump`), so that one log
+ * flush covers all of it. The core runs with asynchronous storage writes: entries are applied on another thread, and in
+ * ecc mode the log is written on another thread too (raft/write-behind-log.ts). In raft mode a write is made durable
+ * synchronously.
  *
- * Invariant: `responses` of a StorageAppend leave only after its write is durable.
+ * Invariant: the `responses` of a StorageAppend are sent only after its write is durable.
  */
 import { assert } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
@@ -30,23 +31,23 @@ import type { Scheduler } from './runtime/scheduler.js';
 import { CommitNotices } from './control/raft/commit-notices.js';
 import { SpareFollowers } from './control/raft/spare-followers.js';
 
-/** What it tells, in the order in which it happens. */
+/** The state machine's outputs, in the order in which they occur. */
 export interface RaftEvents {
-  /** To peers. */
+  /** Sends messages to peers. */
   send(messages: readonly PeerMessage[]): void;
   onSoftState(state: SoftState): void;
-  /** Just before it becomes durable. */
+  /** Called just before the write becomes durable. */
   beforeAppend(write: StorageAppend): void;
-  /** A committed entry that changes no membership, in its turn among those that do. */
+  /** Delivers a committed entry that is not a membership change, in log order with those that are. */
   onEntry(entry: Entry): void;
-  /** All entries of an application, after their `onEntry` and `onMembership`. */
+  /** Delivers all entries of an applied batch, after their `onEntry` and `onMembership` calls. */
   onCommitted(entries: readonly Entry[]): void;
-  /** A membership change is in force. */
+  /** Called when a membership change has taken effect. */
   onMembership(change: ConfChangeV2, confState: ConfState, entry: Entry): void;
   onReadState(state: ReadState): void;
-  /** A snapshot from the leader has been made durable and takes the place of the whole state. */
+  /** Called when a snapshot from the leader is durable and replaces the entire state. */
   onSnapshot(snapshot: Snapshot): void;
-  /** The log cannot be written, or lacks what it must have; the node must not go on. */
+  /** Called when the log cannot be written or lacks required entries. The node must stop. */
   onLogFailure(error: unknown): void;
 }
 
@@ -57,16 +58,19 @@ export class RaftStateMachine {
   private readonly scheduler: Scheduler;
   private readonly logger: Logger;
   private readonly listener: RaftEvents;
-  /** Undefined: followers are told of a commit at once. */
+  /** Undefined if followers are notified of each commit immediately. */
   private readonly news: CommitNotices | undefined;
-  /** Undefined: all followers are sent everything at once. */
+  /** Undefined if all followers are sent everything immediately. */
   private readonly spares: SpareFollowers | undefined;
-  /** Applications under way, oldest first, and the index that ends each. */
+  /** The apply batches in progress, oldest first, each with its last index. */
   private readonly applying: { readonly lastIndex: number; readonly responses: readonly StorageApplyResponse[] }[] = [];
   private pumpScheduled = false;
-  /** A write waits for its turn. No further Ready is taken until it is durable: writes keep their order. */
+  /** Set while a write is scheduled. No further Ready is taken until it is durable, so that writes keep their order. */
   private appending = false;
-  /** Snapshots and membership changes that wait until they are durable. No further Ready is taken meanwhile. */
+  /**
+   * The number of snapshots and membership changes that are waiting to become durable. No further Ready is taken
+   * meanwhile.
+   */
   private barriers = 0;
   private stopped = false;
 
@@ -76,7 +80,7 @@ export class RaftStateMachine {
       log: RaftLog;
       scheduler: Scheduler;
       logger: Logger;
-      /** Followers may hear a little later what nobody waits for, if that saves messages. */
+      /** Whether non-urgent messages to followers may be delayed briefly to save messages. */
       holdsCommitNotices: boolean;
       listener: RaftEvents;
     },
@@ -95,7 +99,7 @@ export class RaftStateMachine {
     this.raw = new RawNode({ ...config, storage: parts.log, asyncStorageWrites: true });
   }
 
-  /** Raft's clock has moved on by one. */
+  /** Advances Raft's clock by one tick. */
   tick(): void {
     this.after(this.raw.tick());
   }
@@ -105,22 +109,25 @@ export class RaftStateMachine {
     return this.raw.ticksUntilDue;
   }
 
-  /** An entry for the log. What becomes of one that was appended is told by `onEntry` and `onCommitted`. */
+  /** Proposes a log entry. The outcome of an appended entry is reported through `onEntry` and `onCommitted`. */
   propose(data: Uint8Array): ProposalResult {
     return this.after(this.raw.propose(data));
   }
 
-  /** Another membership, told by `onMembership`. */
+  /** Proposes a membership change. The outcome is reported through `onMembership`. */
   proposeMembership(change: ConfChangeV2): ProposalResult {
     return this.after(this.raw.proposeConfChange(change));
   }
 
-  /** Asks the quorum whether this node's leader still leads; answered by `onReadState` with the same context unless it is refused now. */
+  /**
+   * Asks the quorum to confirm the current leader. Unless the request is refused immediately, the reply arrives through
+   * `onReadState` with the same context.
+   */
   readIndex(context: Uint8Array): Refusal | undefined {
     return this.after(this.raw.readIndex(context));
   }
 
-  /** Hands leadership to that voter. */
+  /** Transfers leadership to that voter. */
   transferLeader(raftId: number): void {
     this.after(this.raw.transferLeader(raftId));
   }
@@ -129,22 +136,22 @@ export class RaftStateMachine {
     this.after(this.raw.reportUnreachable(raftId));
   }
 
-  /** A snapshot for this follower has arrived there, or has not. */
+  /** Reports whether a snapshot has reached this follower. */
   onSnapshotSent(raftId: number, succeeded: boolean): void {
     this.after(this.raw.reportSnapshot(raftId, succeeded));
   }
 
-  /** What the core says of itself. */
+  /** Returns the status of the Raft core. */
   status(): NodeStatus {
     return this.raw.status();
   }
 
-  /** How many times as long as usual the leader is waited for. */
+  /** The factor by which the election timeout is currently stretched. */
   get patience(): number {
     return this.raw.patience;
   }
 
-  /** Messages of peers. */
+  /** Processes messages from peers. */
   step(messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       const refusal = this.raw.step(message);
@@ -175,7 +182,7 @@ export class RaftStateMachine {
     this.spares?.stop();
   }
 
-  /** What follows from a message is carried out at the end of this turn. */
+  /** Schedules the effects of a message for the end of this event-loop iteration. */
   private after<Result>(result: Result): Result {
     this.schedulePump();
     return result;
@@ -210,8 +217,9 @@ export class RaftStateMachine {
   }
 
   /**
-   * The disk holds this thread up, and what was sent in this turn with it. Writing behind all of that lets entries reach the peers
-   * first, so that all disks work at the same time: a leader's write costs one flush then instead of two.
+   * A disk write blocks this thread, including the messages sent in this event-loop iteration. Writing after they have
+   * left lets the entries reach the peers first, so that all disks work in parallel and a leader's write takes the time
+   * of one flush instead of two.
    */
   private appendLater(write: StorageAppend): void {
     this.appending = true;
@@ -221,7 +229,7 @@ export class RaftStateMachine {
     });
   }
 
-  /** False when the write failed and the node is going down. */
+  /** Returns false if the write failed and the node is shutting down. */
   private append(write: StorageAppend): boolean {
     const append = (): void => {
       this.listener.beforeAppend(write);
@@ -242,7 +250,7 @@ export class RaftStateMachine {
     if (toPeers.length > 0) this.send(toPeers);
   }
 
-  /** False when a write failed and the node is going down. */
+  /** Returns false if a write failed and the node is shutting down. */
   private apply(work: StorageApply): boolean {
     const change = work.entries.findLast(({ type }) => type !== 'normal');
     if (change === undefined) {
@@ -271,7 +279,10 @@ export class RaftStateMachine {
     this.listener.onMembership(change, this.raw.applyConfChange(entry), entry);
   }
 
-  /** Runs `task` as soon as all writes so far are durable. @param isBarrier no further Ready is taken before it has run */
+  /**
+   * Runs `task` as soon as all writes so far are durable.
+   * @param isBarrier If true, no further Ready is taken until the task has run.
+   */
   private whenDurable(task: () => void, isBarrier: boolean): void {
     const barriers = isBarrier ? 1 : 0;
     const isDeferred = this.log.deferUntilDurable?.(() => {
@@ -284,7 +295,7 @@ export class RaftStateMachine {
     else task();
   }
 
-  /** False when it failed and the node is going down. */
+  /** Returns false if the write failed and the node is shutting down. */
   private write(change: () => void): boolean {
     try {
       change();
@@ -302,8 +313,8 @@ export class RaftStateMachine {
 }
 
 /**
- * Holds vote requests back until the new term is durable. With a log that is written behind, the node could otherwise win, lead,
- * crash and win the same term again.
+ * Holds back vote requests until the new term is durable. With a write-behind log, the node could otherwise win, lead,
+ * crash, and win the same term again.
  */
 function withVotesAfterWrite(ready: Ready): Ready {
   const { messages, storageAppend: write } = ready;
@@ -313,7 +324,10 @@ function withVotesAfterWrite(ready: Ready): Ready {
   return { ...ready, messages: messages.filter(({ type }) => type !== 'vote'), storageAppend };
 }
 
-/** What a refused message says about a log that was set back, and the way out; with such a log a node must not go on voting. */
+/**
+ * Returns a diagnosis and remedy if a refused message shows that a log was rolled back. A node with such a log must not
+ * keep voting.
+ */
 function lossShownBy(message: PeerMessage, refusal: Refusal): string | undefined {
   // A heartbeat names what this node has acknowledged.
   if (refusal === 'beyond-log' && message.type === 'heartbeat') {

@@ -1,10 +1,13 @@
 /**
- * The recovery actor, one for each group of a node: gives the shard store its segments and parity shards back where they are missing, owed or
- * wrong. Its parts (recovery/) ask the other members for shards, read degraded, rebuild what stays away, sweep after a loss, and check stripes.
+ * The recovery actor, one per group of a node. It restores the shard store's segments and parity shards where they are
+ * missing, owed or corrupt. Its parts (recovery/) fetch shards from the other members, perform degraded reads, rebuild
+ * the segments of holders that stay down, sweep after a loss, and check stripes.
  *
- * Is told: segments that requests (`rebuild`) or learners (`onNeeded`) wait for, answers of other nodes, each new map.
- * Tells: other nodes what it asks for and whom it suspects; the store of its group the bytes of segments. It mends that store in place, since
- * a copy would double the memory.
+ * Inputs: the segments that requests (`rebuild`) or learners (`onNeeded`) wait for, replies from other nodes, and each
+ * new map.
+ *
+ * Outputs: shard requests and reports of suspect shards to other nodes, and segment bytes to its group's store. It
+ * repairs that store in place, since a copy would double the memory.
  */
 import type { DcacheError } from '../base/errors.js';
 import { errorFields } from '../base/log.js';
@@ -24,7 +27,7 @@ import { StripeCheck } from './recovery/stripe-check.js';
 import { ShardFetcher } from './recovery/shard-fetcher.js';
 
 export interface LedHere {
-  /** Undefined: this node does not lead it. */
+  /** Returns the partition, or undefined if this node is not its primary. */
   primary(position: number): LedPartition | undefined;
 }
 
@@ -36,10 +39,10 @@ export class Recovery implements SegmentRebuilder {
   private readonly background: BackgroundRebuild;
   private readonly sweep: LossSweep;
   private group: Group;
-  /** Segments that learners need and that are being rebuilt: position/number. */
+  /** The segments that are being rebuilt for learners, keyed by position/number. */
   private readonly needed = new Set<string>();
 
-  /** @param led the partitions of this group that are led here, at any time */
+  /** @param led A live view of this group's partitions of which this node is primary. */
   constructor(group: Group, replica: Replica, led: LedHere, deps: GroupDeps) {
     const { spec, scheduler, logger, metrics, troubles, buffers, turns, rebuildDelayMs: delayMs } = deps;
     const { k, codec, memory } = spec;
@@ -112,7 +115,7 @@ export class Recovery implements SegmentRebuilder {
     this.onMap(group);
   }
 
-  /** Something that is led here cannot be decoded, though no member is gone. */
+  /** Whether data of which this node is primary cannot be decoded, although no member is missing. */
   get isDamaged(): boolean {
     return this.sweep.isDamaged;
   }
@@ -121,7 +124,10 @@ export class Recovery implements SegmentRebuilder {
     return this.reads.rebuild(position, numbers, priority);
   }
 
-  /** A learner needs a segment whose bytes are not here. The store tells it again as long as that is so. */
+  /**
+   * Rebuilds a segment that a learner needs and whose bytes are not local. The store repeats the call as long as they
+   * are missing.
+   */
   onNeeded(position: number, number: number): void {
     const name = `${position}/${number}`;
     if (this.needed.has(name)) return;
@@ -139,7 +145,7 @@ export class Recovery implements SegmentRebuilder {
     this.questions.onReply(from, reply);
   }
 
-  /** This node leads the partition: what it has folded and still has raw may give way like what was rebuilt. */
+  /** Makes the segments that this node, as primary, has folded but still holds raw evictable like rebuilt ones. */
   adoptFolded(position: number): void {
     this.reads.adoptFolded(position);
   }
@@ -159,7 +165,10 @@ export class Recovery implements SegmentRebuilder {
     this.questions.stop();
   }
 
-  /** Whether a holder learns in this group whose partition is led here: what is rebuilt for it is what requests need as well. */
+  /**
+   * Returns whether this node is acting primary for a holder that is a learner in this group. Requests then need the
+   * same segments that are rebuilt for the learner.
+   */
   private actsForLearner(led: LedHere): boolean {
     const { joining, holders } = this.group;
     return joining.some(({ nodeId }) => led.primary(holders.indexOf(nodeId)) !== undefined);
@@ -185,7 +194,7 @@ export class Recovery implements SegmentRebuilder {
   }
 }
 
-/** In order of their places: data holders first. */
+/** Returns the other in-sync members in order of shard position, data holders first. */
 function othersInSync(group: Group, self: GroupMember): readonly GroupMember[] {
   const others = group.inSync.filter((member) => !sameMember(member, self));
   return others.sort((a, b) => group.holders.indexOf(a.nodeId) - group.holders.indexOf(b.nodeId));

@@ -1,9 +1,10 @@
 /**
- * The RPC server: what clients ask, whichever protocol they speak, is checked, timed and counted here, and carried out by the shard store. Its doors
- * (grpc, redis, links/forwarding) only translate. Nothing of one request is kept between two calls; what a connection needs
- * beside that is in redis/exec/ordered-requests.ts.
+ * The RPC server validates, times and counts client requests of every protocol, and has the shard store execute them.
+ * The listeners (grpc, redis, links/forwarding) only translate. It keeps no state of a request between calls;
+ * per-connection state is in redis/exec/ordered-requests.ts.
  *
- * Is told: KvRequests, a new topology. Tells: whoever has asked the KvAnswer; the shard store, as KvPlane, what is to be carried out.
+ * Inputs: KvRequests and topology updates. Outputs: a KvAnswer to each caller, and the requests to execute to the shard
+ * store (as KvPlane).
  */
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -40,7 +41,7 @@ import { isLongScript, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
 import { type Counting, pendingOf, type PendingRequest } from './data/pending-request.js';
 
-/** What carries requests out: the shard store, or what raft mode has in its place. */
+/** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
   DataPlane,
   'ask' | 'tryFastGet' | 'holdable' | 'whenSettled' | 'notServing' | 'shortage'
@@ -53,26 +54,29 @@ const NOT_TOGETHER =
   'the keys of a transaction must be in one hash slot: give them a common hash tag, like {cart:7}items and ' +
   '{cart:7}total';
 
-/** Between two tries of a request that is not done: at first, and at most. */
+/** The initial and maximum backoff between attempts of a request that was not executed. */
 const FIRST_PAUSE_MS = 2;
 const LONGEST_PAUSE_MS = 100;
-/** A node that was missed for a moment is back by then; one that is down takes longer than anybody waits for a cache. */
+/**
+ * How long a request waits while too few nodes are up. A briefly unreachable node is back by then, and a node that is
+ * down takes longer than any client waits for a cache.
+ */
 const SHORTAGE_PATIENCE_MS = 1_000;
 
-/** What a busy cluster takes of a large value. */
+/** The rate at which a busy cluster accepts a large value. */
 const SLOWEST_BYTES_A_MS = 2 * 1024;
 
 const FLUSH_PATIENCE_MS = 60_000;
-/** A new cluster has the newest version after less. */
+/** How long to wait for the cluster version to rise. A new cluster reaches the newest version sooner than this. */
 const RISING_MS = 2_000;
 
-/** The version of a cluster that knows the request. */
+/** Returns the cluster version that the request requires. */
 function versionFor(request: KvRequest): number {
   if (isAboutCollection(request)) return COLLECTIONS_CLUSTER_VERSION;
   return isAboutHash(request) || isScripted(request) ? HASHES_CLUSTER_VERSION : 0;
 }
 
-/** How long a client that gives no time waits: longer where there is more to do. */
+/** Returns the timeout for a client that specifies none. It is longer for requests that involve more work. */
 function patienceWith(request: KvRequest): number {
   if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
   // These write the whole value anew, and nobody knows here how large it is.
@@ -81,7 +85,7 @@ function patienceWith(request: KvRequest): number {
   return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytes / SLOWEST_BYTES_A_MS);
 }
 
-/** Counts what becomes of the requests that the plane is asked, and asks again where that is wanted. */
+/** Counts the outcomes of the requests sent to the data plane, and retries them where that is wanted. */
 class Outcomes implements Counting {
   private readonly service: RpcServer;
 
@@ -89,7 +93,10 @@ class Outcomes implements Counting {
     this.service = service;
   }
 
-  /** @param from undefined for what another node forwards. @param pauseMs before another try; 0: there is none */
+  /**
+   * @param from Undefined for a request forwarded by another node.
+   * @param pauseMs The backoff before a retry, or 0 for no retry.
+   */
   begin(request: KvRequest, caller: Caller<KvAnswer>, from: string | undefined, pauseMs: number): PendingRequest {
     const pending = pendingOf(request, caller);
     pending.counting = this;
@@ -112,7 +119,7 @@ class Outcomes implements Counting {
     return true;
   }
 
-  /** After a pause, unless there is no time left for that. */
+  /** Schedules a retry after a backoff, unless no time is left for one. */
   private asksAgain(pending: PendingRequest, { code }: DcacheError): boolean {
     const { request, pauseMs } = pending;
     const patienceMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_PATIENCE_MS : patienceWith(request);
@@ -124,7 +131,7 @@ class Outcomes implements Counting {
   }
 }
 
-/** How many keys there are in database 0, and in the others. */
+/** The numbers of keys in database 0 and in the other databases. */
 export interface KeyCounts {
   readonly keys: number;
   readonly marked: MarkedCounts;
@@ -132,7 +139,7 @@ export interface KeyCounts {
 
 type ScanRequest = Extract<KvRequest, { type: 'scan' }>;
 
-/** The same for a cluster that has no hashes yet; undefined: there is none. */
+/** Returns the equivalent request for a cluster that does not support hashes yet, or undefined if there is none. */
 function withoutHashes(request: KvRequest): KvRequest | undefined {
   if (request.type !== 'scan') return undefined;
   const { withHashes: _none, ...known } = request;
@@ -144,13 +151,16 @@ export class RpcServer {
   readonly counts: RequestCounts;
   readonly plane: KvPlane;
   readonly metrics: Metrics;
-  /** Who may ask what. */
+  /** The access control rules. */
   readonly access: Access;
   readonly activity: Activity;
-  /** Of the cluster, as the control side has told it: the plane hears of it later while it restores a snapshot. */
+  /**
+   * The cluster version as published by the control side. The data plane learns of it later while it is restoring a
+   * snapshot.
+   */
   publishedVersion = 0;
   private readonly outcomes = new Outcomes(this);
-  /** The cluster knows every kind of request. Versions only rise, so it is not asked again. */
+  /** Whether the cluster supports every request type. Versions only rise, so it is not checked again once true. */
   private knowsAll = false;
 
   constructor(plane: KvPlane, topology: TopologyUpdates, metrics: Metrics, access = new Access()) {
@@ -162,12 +172,15 @@ export class RpcServer {
     this.activity = new Activity(metrics, Date.now, Math.random);
   }
 
-  /** Why the node does not serve now, undefined when it does. */
+  /** The reason why the node is not serving now, or undefined if it is. */
   get notServing(): string | undefined {
     return this.plane.notServing;
   }
 
-  /** Throws WRONG_CLUSTER for requests that are meant for another cluster. @param clusterId empty: for any */
+  /**
+   * Throws WRONG_CLUSTER for requests meant for another cluster.
+   * @param clusterId Empty matches any cluster.
+   */
   checkCluster(clusterId: string): void {
     const own = this.clusterId;
     if (clusterId === '' || own === '' || clusterId === own) return;
@@ -176,8 +189,8 @@ export class RpcServer {
   }
 
   /**
-   * Throws NO_LEADER for requests that are meant for a cluster while this node does not know its own. It may be founding another one,
-   * which would carry out what has waited for a leader.
+   * Throws NO_LEADER for requests meant for a specific cluster while this node does not know its own. It may be
+   * founding a different cluster, which would then execute the requests that were waiting for a leader.
    */
   checkFounded(clusterId: string): void {
     if (clusterId === '' || this.clusterId !== '') return;
@@ -188,9 +201,10 @@ export class RpcServer {
   }
 
   /**
-   * The answer to a read that waits for nothing, as most do of what this node leads: they need neither a caller nor a deadline. Undefined: it has to be
-   * asked, and may be refused then.
-   * @param forwarded it comes from another node
+   * The fast path for a read that need not wait, which covers most reads of keys of which this node is primary. It
+   * needs neither a caller nor a deadline. Undefined means that the caller must use `ask`, which may refuse the
+   * request.
+   * @param forwarded Whether the request comes from another node.
    */
   tryFastGet(authContext: AuthContext, request: GetRequest, forwarded: boolean): GetReply | undefined {
     const { plane } = this;
@@ -203,13 +217,16 @@ export class RpcServer {
     return reply;
   }
 
-  /** As the data plane's, of a key that he may read. */
+  /** Calls the data plane's `whenSettled`, if the client may read the key. */
   whenSettled(authContext: AuthContext, key: Uint8Array, then: () => void): boolean {
     if (authContext.mustWait || !isFitFor(authContext, { type: 'get', key })) return false;
     return this.plane.whenSettled?.(key, then) === true;
   }
 
-  /** @param timeoutMs 0 for the default. @param forwarded it comes from another node, so it is answered here or not at all. */
+  /**
+   * @param timeoutMs 0 selects the default.
+   * @param forwarded Whether the request comes from another node, in which case it is never forwarded again.
+   */
   ask(
     authContext: AuthContext,
     request: KvRequest,
@@ -245,8 +262,8 @@ export class RpcServer {
   }
 
   /**
-   * As `ask`, for clients that cannot be told to come again: what is definitely not done, and may be in a moment, is asked again until its
-   * time is over.
+   * Like `ask`, for clients that cannot be told to retry. A request that was definitely not executed and may succeed
+   * shortly is retried until its deadline.
    */
   submitWithRetry(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): void {
     if (authContext.mustWait) {
@@ -269,8 +286,9 @@ export class RpcServer {
   }
 
   /**
-   * A page of the keys with `prefix` (numbered-scan.ts); waits as `executeWithRetry` does.
-   * @param from 0 for the first page. @param partitions only those, ascending
+   * Returns a page of the keys with `prefix` (numbered-scan.ts). It retries like `executeWithRetry`.
+   * @param from 0 for the first page.
+   * @param partitions Restricts the scan to these partitions, in ascending order.
    */
   async scanFrom(
     authContext: AuthContext,
@@ -293,7 +311,10 @@ export class RpcServer {
     return { ...page, entries: authContext.visible(page.entries) };
   }
 
-  /** How many keys there are; waits as `executeWithRetry` does. @param partitions only in those */
+  /**
+   * Counts the keys. It retries like `executeWithRetry`.
+   * @param partitions Restricts the count to these partitions.
+   */
   async countKeys(authContext: AuthContext, partitions?: readonly number[]): Promise<KeyCounts> {
     const isWhole = partitions === undefined || this.topology.current.mode !== 'ecc';
     let [keys, marked] = [0, NONE_MARKED];
@@ -310,17 +331,17 @@ export class RpcServer {
     return { keys, marked };
   }
 
-  /** Whether all nodes know transactions. */
+  /** Whether all nodes support transactions. */
   get hasTransactions(): boolean {
     return this.clusterVersion >= 2;
   }
 
-  /** Whether all nodes know databases other than 0. */
+  /** Whether all nodes support databases other than 0. */
   get hasDatabases(): boolean {
     return this.clusterVersion >= DATABASES_CLUSTER_VERSION;
   }
 
-  /** Whether all nodes know the forms of that cluster version. */
+  /** Returns whether all nodes support the formats of that cluster version. */
   hasVersion(version: number): boolean {
     return this.clusterVersion >= version;
   }
@@ -330,7 +351,10 @@ export class RpcServer {
     return new Promise((resolve) => this.onceVersion(DATABASES_CLUSTER_VERSION, () => resolve()));
   }
 
-  /** Whether all keys of a transaction are where it can be carried out as one. */
+  /**
+   * Returns whether a transaction on these keys can execute atomically: they are in the same hash slot, or the cluster
+   * is in raft mode.
+   */
   areTogether(keys: readonly Uint8Array[]): boolean {
     const [first, ...others] = keys;
     if (first === undefined || others.length === 0) return true;
@@ -339,12 +363,12 @@ export class RpcServer {
     return others.every((key) => slotOf(key) === slot) || this.topology.current.mode === 'raft';
   }
 
-  /** Empty until it is known. */
+  /** The cluster id, or an empty string until it is known. */
   private get clusterId(): string {
     return this.plane.currentView?.clusterId ?? '';
   }
 
-  /** As this node has applied it (cluster/cluster-version.ts). */
+  /** The cluster version that this node has applied (cluster/cluster-version.ts). */
   private get clusterVersion(): number {
     return Math.max(this.publishedVersion, this.plane.currentView?.clusterVersion ?? 0);
   }
@@ -355,7 +379,10 @@ export class RpcServer {
     return versionFor(request) > clusterVersion || (clusterVersion < 2 && isOfVersion2(request));
   }
 
-  /** @param again asks anew. @param ask for each of the requests that do the same in the first release */
+  /**
+   * @param again Resubmits the request.
+   * @param ask Executes each of the equivalent requests of the first release.
+   */
   private inOlderCluster(
     authContext: AuthContext,
     request: KvRequest,
@@ -369,7 +396,10 @@ export class RpcServer {
     else this.onceRisen(request, caller, () => again(request));
   }
 
-  /** Asks when the cluster knows hashes and scripts. A new one does in a moment; where nodes are older, the caller is refused. */
+  /**
+   * Submits the request once the cluster supports hashes and scripts. A new cluster does so within moments; if some
+   * nodes are too old, the request is rejected.
+   */
   private onceRisen(request: KvRequest, caller: Caller<KvAnswer>, ask: () => void): void {
     const needed = versionFor(request);
     this.onceVersion(needed, (hasRisen) => {
@@ -380,7 +410,7 @@ export class RpcServer {
     });
   }
 
-  /** Calls `then` when the cluster has that version, or does not get it soon. */
+  /** Calls `then` once the cluster has reached the version, or after a short timeout. */
   private onceVersion(version: number, then: (hasRisen: boolean) => void): void {
     const startedAtMs = performance.now();
     const look = (): void => {
@@ -399,7 +429,7 @@ export class RpcServer {
     );
   }
 
-  /** @param shortageMs how long to wait when too few nodes are up, of `timeoutMs` in all */
+  /** @param shortageMs How much of `timeoutMs` to wait while too few nodes are up. */
   private onceUsersAreKnown(ask: () => void, caller: Caller<KvAnswer>, timeoutMs: number, shortageMs: number): void {
     const startedAtMs = performance.now();
     let timer: NodeJS.Timeout | undefined;
@@ -420,7 +450,7 @@ export class RpcServer {
     look();
   }
 
-  /** Whether the request is not valid, or not allowed; the caller has been told so. */
+  /** Returns whether the request is invalid or not authorized, in which case the caller has been sent the error. */
   private refuses(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>): boolean {
     try {
       authContext.check(request);
@@ -438,9 +468,11 @@ export class RpcServer {
     }
   }
 
-  /** Throws what `execute` would reject with for a request whose value, still to come, has `valueBytes`. */
+  /**
+   * Throws the error that `execute` would reject with, for a request whose value of `valueBytes` has not arrived yet.
+   */
   check(authContext: AuthContext, request: KvRequest, valueBytes: number): void {
-    // Else he is looked at when the value is there.
+    // Otherwise the client's permissions are checked when the value has arrived.
     if (!authContext.mustWait) authContext.check(request);
     checkRequest(request);
     checkValueBytes(valueBytes);
@@ -468,7 +500,7 @@ export class RpcServer {
   }
 }
 
-/** Whether the request is valid, and he may make it. */
+/** Returns whether the request is valid and the client is allowed to make it. */
 function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
   try {
     authContext.check(request);
@@ -479,14 +511,20 @@ function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
   }
 }
 
-/** A node that is stopping will not do it; others are asked by the client. */
+/**
+ * Returns whether a failed request may be retried here. A stopping node will not execute it, so the client must ask
+ * another node.
+ */
 function mayBeDoneLater({ code, retryable }: DcacheError, request: KvRequest): boolean {
   // LLEN and its kin travel as writes do, and have done nothing whatever became of them.
   if (code === 'OUTCOME_UNKNOWN') return isScripted(request) && request.script.readsOnly;
   return retryable && code !== 'SHUTTING_DOWN';
 }
 
-/** How long a node works on a request. @param askedMs what the client asked for, 0 for nothing. */
+/**
+ * Returns how long a node works on a request.
+ * @param askedMs The timeout that the client requested, or 0 for none.
+ */
 export function requestTimeout(askedMs: number): number {
   if (askedMs === 0) return LIMITS.defaultRequestTimeoutMs;
   return Math.min(Math.max(1, askedMs), LIMITS.maxRequestTimeoutMs);

@@ -1,12 +1,13 @@
 /**
- * The shard store of a node in ecc mode, in the main thread: keeps the groups that this node has a part in, and carries requests out or forwards
- * them. In raft mode, where every node has all keys, raft-mode/data-side.ts has its place.
+ * The shard store runs on the main thread of a node in ecc mode. It holds the groups that this node participates in,
+ * and executes or forwards requests. In raft mode, where every node has all keys, raft-mode/data-side.ts takes its
+ * role.
  *
- * Is told: requests and ControlEvents (DataPlane), messages of other nodes (DataLinkHandler). Tells: ShardStoreEvents, and other nodes
- * DataMessages.
+ * Inputs: requests and ControlEvents (DataPlane), and messages from other nodes (DataLinkHandler). Outputs:
+ * ShardStoreEvents, and DataMessages to other nodes.
  *
- * The map decides everything here. It is applied to the groups first, then a lease that came with it may be used, then requests
- * are routed by it; and only then the control side is told that it is applied.
+ * The cluster map drives everything here. A new map is first applied to the groups, then a lease that depends on it
+ * becomes usable, and then requests are routed by it. Only then is the control side told that it has been applied.
  */
 import { assert, assertNever } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
@@ -57,7 +58,7 @@ import { guardedScheduler } from './runtime/scheduler.js';
 
 export class ShardStore implements DataPlane, DataLinkHandler {
   private readonly deps: ShardStoreDeps;
-  /** Once the groups are known. */
+  /** Set once the groups are known. */
   private memory: NodeMemory | undefined;
   private readonly lease: LeaseReader;
   private readonly troubles = new UnavailableGroups();
@@ -68,28 +69,28 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private readonly compression: Compression;
   private readonly refillPause = new ResyncBackoff();
   private readonly meter: LoadMeter;
-  /** Once the groups are known. */
+  /** Set once the groups are known. */
   private pace: TransferPace | undefined;
-  /** Appends with entries that have ever come, for whose acknowledgement somebody waits. */
+  /** The total number of Appends with entries received, whose senders wait for an acknowledgement. */
   private appends = 0;
   private readsAtOnce = 0;
-  /** Of requests and such Appends, by the last tick. */
+  /** The total number of requests and of Appends with entries, as of the last tick. */
   private servedBefore = 0;
   private newestMap: ClusterMap = EMPTY_MAP;
   private groups: LocalGroups | undefined;
   private links: DataLinks | undefined;
   private readonly ticks: Ticks;
-  /** For values that are on their way out. */
+  /** Memory for outgoing values. */
   private readonly slab = new ByteSlab();
   private readonly restoredImages: RestoredImages;
   readonly checkpoints: Checkpoints | undefined;
-  /** Of the map that groups are given. */
+  /** The index of the map that is passed to the groups. */
   private newestIndex = 0;
   private halting = false;
   private stopped = false;
   private hasFailed = false;
 
-  /** While there are no groups: what it has room for. */
+  /** The number of shard positions that this node has memory for, used until groups exist. */
   private readonly mostPlacesAtFirst: number;
 
   constructor(deps: ShardStoreDeps) {
@@ -129,7 +130,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     });
   }
 
-  /** Begins, once the links are open of which this is the handler. */
+  /** Starts the store, once the links that it handles are open. */
   start(links: DataLinks): void {
     this.links = links;
     this.connectPeers();
@@ -142,7 +143,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.ticks.stir();
   }
 
-  /** False while this node does not lead the partition. */
+  /** Returns false if this node is not the primary of the partition. */
   private serve(name: PartitionName, pending: PendingRequest): boolean {
     const service = this.groups?.groups.get(name.group)?.services[name.position];
     if (service === undefined) return false;
@@ -209,7 +210,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return this.router.drain();
   }
 
-  /** Leaves the links and the codec pool to whoever opened them. */
+  /** Stops the store. The links and the codec pool are left for their owner to close. */
   stop(): void {
     this.stopped = true;
     this.ticks.stop();
@@ -220,7 +221,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.router.stop();
   }
 
-  /** After `stop`, once: all that the next life of this node could go on with, in the order of the groups. Nothing of a core that has failed. */
+  /**
+   * Returns the images that this node's next incarnation could resume from, in group order, or none if a core has
+   * failed. Call it once, after `stop`.
+   */
   exportImages(): readonly GroupImage[] {
     assert(this.stopped, 'an image is cut after the last acknowledgement');
     if (this.hasFailed) return [];
@@ -250,7 +254,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return 'the node has loaded its values from disk and is waiting for the other nodes';
   }
 
-  /** Whether every group has enough members, as far as a Raft leader has told this node. It also holds while the node is stopping. */
+  /**
+   * Whether every group has enough members, as far as a Raft leader has told this node. It remains valid while the node
+   * is stopping.
+   */
   get isClusterServing(): boolean {
     const hasLeader = (this.currentView?.leader ?? 0) !== 0 && this.map.groups.length > 0;
     return hasLeader && this.restoredImages.isSettled && !this.router.isHindered;
@@ -260,7 +267,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return this.router.shortage;
   }
 
-  /** A holder that is not in sync holds nothing yet that could stand in for others. */
+  /** The reason why this node is not ready, if any. A holder that is not in sync provides no redundancy yet. */
   get notReady(): string | undefined {
     const { self } = this.deps;
     const { nodeId } = self;
@@ -426,7 +433,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.maybeHaveLeft();
   }
 
-  /** The keys of a cluster are hashed by its id, which comes with the view, and coded by the code of its map. */
+  /**
+   * Opening the groups needs the cluster id from the view, which seeds the key hash, and the erasure code from the map.
+   */
   private maybeOpenGroups(): void {
     const clusterId = this.currentView?.clusterId;
     if (this.groups !== undefined || clusterId === undefined || this.map.groups.length === 0) return;
@@ -527,13 +536,13 @@ export class ShardStore implements DataPlane, DataLinkHandler {
 
   // ------------------------------------------------------------------ time
 
-  /** Nothing that could have to go on within a few milliseconds. */
+  /** Whether no work may need to continue within a few milliseconds. */
   private get isAtRest(): boolean {
     const isBusy = this.groups?.isWaiting === true || this.leaving.isLeaving || this.memory?.isShort === true;
     return !isBusy && !this.hasLearner;
   }
 
-  /** In a group that this node has a part in. */
+  /** Whether any of this node's groups has a learner. */
   private get hasLearner(): boolean {
     const { nodeId } = this.deps.self;
     return this.map.groups.some((group) => group.joining.length > 0 && shardPositionOf(group, nodeId) >= 0);
@@ -551,7 +560,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     if (this.hasLearner) this.report();
   }
 
-  /** What may wait for some ticks: expiry, cleaning, what may be let go of. */
+  /** Runs the maintenance that can wait for a few ticks: expiry, cleaning and releasing what is no longer needed. */
   private upkeep(): void {
     this.meter.look(this.deps.scheduler.nowMs(), () => this.groups?.loads ?? []);
     this.report();
@@ -588,7 +597,10 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return true;
   }
 
-  /** With a cap that is too low for its part, this node would be sent the same segments again and again. */
+  /**
+   * If its memory limit is too low for its share of the data, this node would be sent the same segments again and
+   * again.
+   */
   private watchRefill(nowMs: number): void {
     const replicas = [...(this.groups?.replicas() ?? [])];
     if (replicas.every(({ isInSync }) => isInSync)) this.refillPause.onInSync();
@@ -613,7 +625,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return this.memory?.mostPlaces(filled) ?? this.mostPlacesAtFirst;
   }
 
-  /** A core that throws is in no state to go on: the node ends, and refills from its peers. */
+  /** A core that throws cannot continue, so the node exits and later resyncs from its peers. */
   private guarded(work: () => void): void {
     if (this.stopped) return;
     try {

@@ -1,23 +1,24 @@
-/** How many times as long as usual a cluster waits for somebody who was late before. */
+/** The maximum factor by which a cluster extends its usual timeout after a node has been late. */
 export const MAX_TIMEOUT_FACTOR = 4;
 
 /**
- * How long a silence is borne before it is taken for a death. Where machines are busy everybody is late, and a cluster that takes each
- * delay for a death is busy with that and nothing else. So twice the longest silence that has ended well of late is borne: never less than
- * usual, which safety may rely on, and at most so many times as much. Time is in any unit.
+ * An adaptive timeout for failure detection. On busy machines every node is late, and a cluster that treats each delay
+ * as a failure spends all its time on failovers. The timeout is therefore twice the longest recent silence that ended
+ * without a failure. It is never less than the usual timeout, which safety may rely on, and never more than a fixed
+ * multiple of it. Times may be in any unit.
  */
 export class AdaptiveTimeout {
   private readonly usual: number;
   private readonly most: number;
   private readonly span: number;
-  /** The longest silences of the present span and of the one before. */
+  /** The longest silences in the current window and in the previous one. */
   private longest = 0;
   private longestBefore = 0;
   private spanStart = -Infinity;
 
   /**
-   * @param times what is borne at most, in times of the usual; 1: always the usual
-   * @param span how long a silence is remembered, and up to twice as long
+   * @param times The maximum timeout as a multiple of the usual one; 1 disables adaptation.
+   * @param span The minimum time for which a silence is remembered; the maximum is twice as long.
    */
   constructor(usual: number, times: number, span: number) {
     this.usual = usual;
@@ -25,7 +26,7 @@ export class AdaptiveTimeout {
     this.span = span;
   }
 
-  /** Somebody who was silent for so long is heard again. */
+  /** Records that a peer has been heard again after a silence of the given length. */
   onHeardAfter(silence: number, now: number): void {
     this.turn(now);
     this.longest = Math.max(this.longest, silence);

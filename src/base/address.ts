@@ -1,15 +1,15 @@
-/** host:port, an IPv6 host in brackets. */
+/** A network address, written as host:port with an IPv6 host in brackets. */
 
 export interface Address {
-  /** Without brackets. */
+  /** The host, without brackets. */
   readonly host: string;
-  /** 1..65535, or 0 for any free one where that is allowed. */
+  /** The port: 1..65535, or 0 for any free port where that is allowed. */
   readonly port: number;
 }
 
 const ADDRESS = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+)):([0-9]{1,5})$/;
 
-/** Undefined when `text` is not an address. */
+/** Parses host:port. Returns undefined if `text` is not an address. */
 export function parseAddress(text: string): Address | undefined {
   const match = ADDRESS.exec(text);
   const host = match?.[1] ?? match?.[2];

@@ -1,4 +1,4 @@
-/** Amounts and times as people read and write them. */
+/** This module formats and parses human-readable amounts and durations. */
 
 export function presentBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
@@ -19,12 +19,12 @@ export function presentTime(ms: number): string {
   return `${Math.floor(seconds / 86_400)} d`;
 }
 
-/** "0.5", "12", "1,200" */
+/** Formats a number for display, such as "0.5", "12" or "1,200". */
 export function amount(value: number): string {
   return value.toLocaleString('en-US', value >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 3 });
 }
 
-/** Of the longest first, which is the order in which they may follow one another. */
+/** The duration units, longest first, which is the order in which they must be written. */
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:w|weeks?)$/, 7 * 86_400_000],
   [/^(?:d|days?)$/, 86_400_000],
@@ -37,9 +37,9 @@ const UNITS: readonly (readonly [RegExp, number])[] = [
 const DURATION = /^(?:\d+(?:\.\d+)? ?[a-z]+ ?)+$/;
 
 /**
- * Durations as people write them: numbers with their units, like 500ms, 5s, 1.5h, 1h30m or 2 hours.
+ * Parses a duration written as numbers with units, such as 500ms, 5s, 1.5h, 1h30m or 2 hours.
  *
- * In ms, whole; undefined for what is none, or beyond the safe integers.
+ * Returns whole milliseconds, or undefined if the text is not a duration or exceeds the safe integers.
  */
 export function durationMs(text: string): number | undefined {
   const typed = text.trim();

@@ -2,7 +2,7 @@
  * Assertions stay on in production: a broken invariant must stop the node before it can spread to the others.
  */
 
-/** Something that cannot happen has happened. It is a defect of dcache, never the fault of its input. */
+/** Signals a broken invariant. This is always a bug in dcache, never the fault of its input. */
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
 }
@@ -12,7 +12,7 @@ export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message);
 }
 
-/** The last branch of a switch over a closed union. Compiles only when every case is handled. */
+/** Marks the default branch of a switch over a closed union. It compiles only if every case is handled. */
 export function assertNever(value: never, what = 'case'): never {
   throw new InvariantViolation(`unhandled ${what}: ${JSON.stringify(value)}`);
 }

@@ -6,9 +6,9 @@
 import { ByteSlab } from './bytes.js';
 
 export interface BufferPoolLimits {
-  /** Shorter arrays are cut from a slab and never recycled. */
+  /** The minimum size that is recycled. Shorter arrays are allocated from a slab. */
   readonly smallestBytes: number;
-  /** The most that is kept for reuse; 0 disables recycling. */
+  /** The maximum number of bytes kept for reuse; 0 disables recycling. */
   readonly maxIdleBytes: number;
 }
 
@@ -21,12 +21,12 @@ const HEADROOM_SHARE = 1 / 32;
 export class BufferPool {
   private readonly limits: BufferPoolLimits;
   private readonly slab = new ByteSlab();
-  /** By size class. */
+  /** The idle buffers by size class. */
   private readonly idle = new Map<number, ArrayBuffer[]>();
   private idleBytesTotal = 0;
   private readonly lent = new WeakSet<ArrayBufferLike>();
   private pauses = 0;
-  /** Given back during a pause. */
+  /** The buffers returned during a pause. */
   private deferred: ArrayBuffer[] = [];
 
   constructor(limits: BufferPoolLimits = USUAL_BUFFER_LIMITS) {
@@ -42,7 +42,7 @@ export class BufferPool {
     return length >= this.limits.smallestBytes && length <= LARGEST_BYTES && this.limits.maxIdleBytes > 0;
   }
 
-  /** Returns `length` bytes of any content. The caller owns them until it gives them back, which is optional. */
+  /** Returns `length` uninitialized bytes. The caller owns them until it gives them back, which is optional. */
   take(length: number): Uint8Array<ArrayBuffer> {
     if (!this.recycles(length)) return this.slab.take(length);
     const size = sizeClassOf(length);
@@ -59,7 +59,10 @@ export class BufferPool {
     return copy;
   }
 
-  /** Takes back the buffer under `bytes`, which nobody reads any more except under a pause. Ignores buffers that it has not lent. */
+  /**
+   * Returns the buffer behind `bytes` to the pool. It must not be read afterwards, except during a pause. Ignores
+   * buffers that the pool has not lent.
+   */
   giveBack(bytes: Uint8Array): void {
     if (!this.recycles(bytes.length)) return;
     const { buffer } = bytes;

@@ -1,9 +1,12 @@
 /**
- * Reads what a ByteWriter wrote, from bytes that may come from anywhere: every read is checked against the end, and
- * {@link MalformedBytes} says where it went wrong.
+ * This module reads what a ByteWriter wrote. The input is untrusted: every read is bounds-checked, and
+ * {@link MalformedBytes} reports where decoding failed.
  */
 
-/** The bytes are not of the expected format. Whoever knows where they come from turns it into an error of the table. */
+/**
+ * Signals that bytes are not in the expected format. The caller that knows their source converts it into an error from
+ * the public error table.
+ */
 export class MalformedBytes extends Error {
   override readonly name = 'MalformedBytes';
 }
@@ -12,7 +15,7 @@ export class ByteReader {
   private readonly bytes: Uint8Array;
   private position = 0;
 
-  /** Borrows `bytes` for as long as it, or anything it returned, is used. */
+  /** Borrows `bytes` for as long as the reader, or any view that it has returned, is in use. */
   constructor(bytes: Uint8Array) {
     // A Buffer would hand out Buffers, whose slice() does not copy.
     this.bytes =
@@ -30,7 +33,7 @@ export class ByteReader {
     return value;
   }
 
-  /** The byte that uint8 would give; undefined at the end. */
+  /** Returns the next byte without consuming it, or undefined at the end. */
   peek(): number | undefined {
     return this.bytes[this.position];
   }
@@ -52,7 +55,7 @@ export class ByteReader {
     throw new MalformedBytes(`integer too large at byte ${this.position}`);
   }
 
-  /** Signed. */
+  /** Reads a signed 32-bit integer. */
   int32(): number {
     const { bytes, position } = this;
     if (position + 4 > bytes.length) throw this.tooShort(4);
@@ -79,12 +82,12 @@ export class ByteReader {
     }
   }
 
-  /** A view into the bytes read from. */
+  /** Reads a length-prefixed byte string and returns a view into the input. */
   lengthAndBytes(): Uint8Array {
     return this.raw(this.varint());
   }
 
-  /** A view of the next `count` bytes. */
+  /** Returns a view of the next `count` bytes. */
   raw(count: number): Uint8Array {
     if (count > this.remaining) throw this.tooShort(count);
     const part = this.bytes.subarray(this.position, this.position + count);

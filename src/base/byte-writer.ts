@@ -3,17 +3,17 @@ import { copyInto } from './bytes.js';
 const NO_ROOM = new Uint8Array(0);
 
 /**
- * Appends integers and byte strings to a buffer that grows by doubling. For the formats of our own that have to be
+ * Appends integers and byte strings to a buffer that grows by doubling. It serves the internal formats that must be
  * fast (log entries, Raft messages); everything that a client sees is protobuf.
  *
- * Integers are varints (LEB128: seven bits a byte, lowest first) of non-negative safe integers.
+ * Integers are varints (LEB128: seven bits per byte, lowest first) of non-negative safe integers.
  */
 export class ByteWriter {
   private bytes: Uint8Array<ArrayBuffer>;
-  /** Bytes written so far. Only read by others. */
+  /** The number of bytes written so far. Callers must not modify it. */
   length = 0;
 
-  /** @param initial how many bytes there is room for at first, or the memory itself, which is handed over. */
+  /** @param initial The initial capacity in bytes, or the initial buffer, whose ownership passes to the writer. */
   constructor(initial: number | Uint8Array<ArrayBuffer> = 256) {
     this.bytes = typeof initial === 'number' ? new Uint8Array(Math.max(16, initial)) : initial;
   }
@@ -24,7 +24,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** A non-negative safe integer, in 1 to 8 bytes. */
+  /** Writes a non-negative safe integer in 1 to 8 bytes. */
   varint(value: number): this {
     if (this.length + 8 > this.bytes.length) this.grow(8);
     const { bytes } = this;
@@ -38,7 +38,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** The lowest 32 bits, 4 bytes, little-endian. */
+  /** Writes the lowest 32 bits as 4 little-endian bytes. */
   int32(value: number): this {
     if (this.length + 4 > this.bytes.length) this.grow(4);
     this.bytes[this.length++] = value;
@@ -48,7 +48,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** A signed 64-bit integer, 8 bytes, little-endian. */
+  /** Writes a signed 64-bit integer as 8 little-endian bytes. */
   int64(value: bigint): this {
     if (this.length + 8 > this.bytes.length) this.grow(8);
     new DataView(this.bytes.buffer, this.bytes.byteOffset).setBigInt64(this.length, value, true);
@@ -56,7 +56,10 @@ export class ByteWriter {
     return this;
   }
 
-  /** 8 bytes, little-endian. For what may be above the safe integers, infinite or negative. */
+  /**
+   * Writes a double as 8 little-endian bytes. Use it for numbers that may be negative, infinite or above the safe
+   * integers.
+   */
   float64(value: number): this {
     if (this.length + 8 > this.bytes.length) this.grow(8);
     new DataView(this.bytes.buffer, this.bytes.byteOffset).setFloat64(this.length, value, true);
@@ -64,7 +67,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** Zeros up to the next multiple of `unitBytes`, counted from the first byte that was written. */
+  /** Pads with zeros to the next multiple of `unitBytes`, counted from the first byte written. */
   align(unitBytes: number): this {
     const padding = (unitBytes - (this.length % unitBytes)) % unitBytes;
     if (this.length + padding > this.bytes.length) this.grow(padding);
@@ -72,20 +75,20 @@ export class ByteWriter {
     return this;
   }
 
-  /** Leaves room, of any content, for what is filled in later. */
+  /** Reserves `count` uninitialized bytes to be filled in later. */
   skip(count: number): this {
     if (this.length + count > this.bytes.length) this.grow(count);
     this.length += count;
     return this;
   }
 
-  /** Length, then the bytes, copied. */
+  /** Writes the length, followed by a copy of the bytes. */
   lengthAndBytes(value: Uint8Array): this {
     this.varint(value.length);
     return this.raw(value);
   }
 
-  /** The bytes alone, copied. */
+  /** Writes a copy of the bytes without a length prefix. */
   raw(value: Uint8Array): this {
     if (this.length + value.length > this.bytes.length) this.grow(value.length);
     this.bytes.set(value, this.length);
@@ -93,7 +96,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** What has been written, in a buffer of exactly that size which the caller owns. The writer is empty afterwards. */
+  /** Returns the written bytes in an exactly sized buffer that the caller owns. The writer is empty afterwards. */
   finish(): Uint8Array<ArrayBuffer> {
     const exact = this.length > 0 && this.length === this.bytes.length ? this.bytes : this.bytes.slice(0, this.length);
     this.bytes = NO_ROOM;
@@ -101,26 +104,26 @@ export class ByteWriter {
     return exact;
   }
 
-  /** What has been written so far, borrowed until the next call. */
+  /** Returns the bytes written so far, borrowed until the next call. */
   written(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Copies what has been written to `target`, which it returns, and starts anew in the memory that it has. */
+  /** Copies the written bytes to `target`, resets the writer while keeping its buffer, and returns `target`. */
   moveTo(target: Uint8Array, at: number): Uint8Array {
     copyInto(target, at, this.bytes, 0, this.length);
     this.length = 0;
     return target;
   }
 
-  /** Starts anew in the memory that it has. */
+  /** Resets the writer and keeps its buffer. */
   clear(): void {
     this.length = 0;
   }
 
   /**
-   * What has been written, as a view that begins at the first byte of a buffer which may be larger; the caller owns both. Saves
-   * the copy where the size could be told beforehand, nearly. The writer is empty afterwards.
+   * Returns the written bytes as a view at the start of a possibly larger buffer; the caller owns both. This saves the
+   * copy when the approximate size was known in advance. The writer is empty afterwards.
    */
   finishView(): Uint8Array<ArrayBuffer> {
     const written = this.bytes.subarray(0, this.length);

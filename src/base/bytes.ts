@@ -1,4 +1,7 @@
-/** Byte arrays: plain operations on them, how they are told as text, and many small ones out of a large one. Every function copies. */
+/**
+ * This module provides basic operations on byte arrays, their conversion to text, and a slab allocator for small
+ * arrays. Every function copies.
+ */
 
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
@@ -8,15 +11,15 @@ export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
-/** A copy of its own memory. Not `slice`: on a Buffer that gives a view. */
+/** Returns a copy with its own memory. `slice` is unsuitable because it returns a view for a Buffer. */
 export function copyBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes);
 }
 
-/** So few are copied in less time than a view of them is made. */
+/** Up to this length, copying byte by byte is faster than creating a view. */
 const BYTEWISE_BYTES = 256;
 
-/** `count` bytes of `source`, which is other memory than `target`. */
+/** Copies `count` bytes from `source`, which must not share memory with `target`. */
 export function copyInto(target: Uint8Array, at: number, source: Uint8Array, from: number, count: number): void {
   if (count > BYTEWISE_BYTES) target.set(source.subarray(from, from + count), at);
   else for (let i = 0; i < count; i++) target[at + i] = source[from + i] ?? 0;
@@ -40,14 +43,17 @@ export function toHex(bytes: Uint8Array): string {
   return text;
 }
 
-/** Characters handed to one String.fromCharCode call; far below the engines' limit on arguments. */
+/** The number of characters passed to one String.fromCharCode call, far below the engines' argument limit. */
 const CHUNK = 4096;
-/** One for each length that keys and names usually have: the engine hands on a plain array in half the time of a typed one. */
+/**
+ * One scratch array for each common length of keys and names. The engine passes a plain array as arguments in half the
+ * time of a typed array.
+ */
 const CODES = Array.from({ length: 65 }, (_, length) => new Array<number>(length).fill(0));
 
 /**
- * Bytes as a string with one character a byte and back: the cheapest way to use a byte string as a Map key. Not for
- * people: the string is not the text that the bytes encode.
+ * Converts bytes to a string with one character per byte, which is the cheapest way to use a byte string as a Map key.
+ * The result is not for display: it is not the text that the bytes encode.
  */
 export function toLatin1(bytes: Uint8Array): string {
   if (bytes.length === 1) return String.fromCharCode(bytes[0] ?? 0);
@@ -71,9 +77,9 @@ export function fromLatin1(text: string): Uint8Array<ArrayBuffer> {
 }
 
 /**
- * Keys and values as people and JSON can show them, and back.
+ * The following functions convert keys and values to and from the forms used in JSON and for display.
  *
- * For JSON: as text if it is UTF-8, else as base64.
+ * Formats a value for JSON: as text if it is UTF-8, otherwise as base64.
  */
 export function presentValue(value: Uint8Array): { value: string } | { valueBase64: string } {
   try {
@@ -83,13 +89,16 @@ export function presentValue(value: Uint8Array): { value: string } | { valueBase
   }
 }
 
-/** For JSON: as text if it is UTF-8, else as base64. */
+/** Formats a key for JSON: as text if it is UTF-8, otherwise as base64. */
 export function presentKey(key: Uint8Array): { key: string } | { keyBase64: string } {
   const shown = presentValue(key);
   return 'value' in shown ? { key: shown.value } : { keyBase64: shown.valueBase64 };
 }
 
-/** For people: as text if it is UTF-8 without control characters, else as base64 that says so, which `typedKey` takes back. */
+/**
+ * Formats bytes for display: as text if they are UTF-8 without control characters, otherwise as prefixed base64, which
+ * `typedKey` parses.
+ */
 export function presentLine(bytes: Uint8Array): string {
   const shown = presentValue(bytes);
   const isPlain =
@@ -97,7 +106,10 @@ export function presentLine(bytes: Uint8Array): string {
   return isPlain ? shown.value : `base64:${Buffer.from(bytes).toString('base64')}`;
 }
 
-/** The key that a person means: text, or the bytes of what `presentLine` makes of a key that is none. */
+/**
+ * Parses a key typed by a user. Returns the text itself, or the decoded bytes if it is the `presentLine` form of a
+ * binary key.
+ */
 export function typedKey(text: string): string | Buffer {
   const [, code] = /^base64:([A-Za-z0-9+/]+={0,2})$/.exec(text) ?? [];
   if (code === undefined) return text;
@@ -106,20 +118,20 @@ export function typedKey(text: string): string | Buffer {
 }
 
 const SLAB_BYTES = 16 * 1024;
-/** Longer pieces get memory of their own, so that little of a slab is left unused. */
+/** Longer arrays get their own allocation, so that little of a slab is left unused. */
 const LONGEST_PIECE_BYTES = SLAB_BYTES / 8;
 
 /**
- * Small byte arrays out of larger ones. An array with memory of its own costs a call to the allocator and one to free it, which is more
- * than what it takes to fill most log entries.
+ * A slab allocator for small byte arrays. An array with its own memory costs one allocator call to create and one to
+ * free, which is more than it costs to fill most log entries.
  *
- * A piece keeps all of its slab alive: for what is made and dropped in about the same order.
+ * Each array keeps its whole slab alive, so this suits arrays that are created and dropped in roughly the same order.
  */
 export class ByteSlab {
   private slab = new ArrayBuffer(0);
   private left = 0;
 
-  /** `length` zeroed bytes, which are the caller's. */
+  /** Returns `length` zeroed bytes, which the caller owns. */
   take(length: number): Uint8Array<ArrayBuffer> {
     if (length > LONGEST_PIECE_BYTES) return new Uint8Array(length);
     if (length >= this.left) {

@@ -1,6 +1,7 @@
 /**
- * CRC-32C (Castagnoli, RFC 3720 appendix B.4) of bytes on disk and on the wire. Finds accidents, not attacks.
- * Eight tables are looked up per step ("slicing by 8", Kounavis and Berry 2005), about three times as fast as bytewise.
+ * This module computes CRC-32C (Castagnoli, RFC 3720 appendix B.4) for bytes on disk and on the wire. The checksum
+ * detects accidental corruption, not attacks. Each step looks up eight tables ("slicing by 8", Kounavis and Berry
+ * 2005), which is about three times as fast as the bytewise algorithm.
  */
 
 const POLYNOMIAL_REFLECTED = 0x82f63b78;
@@ -24,8 +25,8 @@ function buildTables(): Uint32Array {
 }
 
 /**
- * CRC-32C of `bytes`, borrowed during the call, as an unsigned 32-bit integer.
- * @param previous CRC of the bytes before these, to compute one checksum over several pieces
+ * Returns the CRC-32C of `bytes` as an unsigned 32-bit integer. The bytes are borrowed during the call.
+ * @param previous The CRC of the preceding bytes, to compute one checksum over several pieces.
  */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
   let crc = ~previous;

@@ -1,12 +1,13 @@
 /**
- * The public table of errors. One row a code: code, documentation and clients branch on the code, never on the text.
- * `test/base/errors.test.ts` holds this table against the README and the proto comments, so a row cannot go missing.
+ * This module is the public error table, with one row per code. Code, documentation and clients branch on the code,
+ * never on the text. `test/base/errors.test.ts` checks the table against the README and the proto comments, so a row
+ * cannot go missing.
  *
- * A request has one of three outcomes: done, definitely not done, unknown. `outcome` says which of the last two an
- * error means for a write; a read has no effect and can be sent again either way.
+ * A request has one of three outcomes: done, definitely not done, or unknown. `outcome` says which of the last two an
+ * error means for a write. A read has no effect and can be retried either way.
  */
 
-/** gRPC status names, https://grpc.io/docs/guides/status-codes/ */
+/** The gRPC status names; see https://grpc.io/docs/guides/status-codes/ */
 export type GrpcStatusName =
   | 'INVALID_ARGUMENT'
   | 'NOT_FOUND'
@@ -30,13 +31,13 @@ interface ErrorRow {
   readonly grpcStatus: GrpcStatusName;
   readonly exitCode: number;
   readonly outcome: Outcome;
-  /** Whether sending the same request again can succeed without anybody changing anything. */
+  /** Whether retrying the same request can succeed without any intervention. */
   readonly retryable: boolean;
   readonly meaning: string;
 }
 
 export const EXIT_OK = 0;
-/** A definite "no": the key is missing. Not a failure of the cache. */
+/** The exit code for a definite "no", such as a missing key. It is not a failure of the cache. */
 export const EXIT_NEGATIVE = 1;
 export const EXIT_USAGE = 2;
 export const EXIT_UNAVAILABLE = 3;
@@ -44,10 +45,10 @@ export const EXIT_UNKNOWN_OUTCOME = 4;
 export const EXIT_CANNOT_START = 5;
 export const EXIT_DATA = 6;
 export const EXIT_INTERNAL = 70;
-/** Of a node that was asked to by `cluster restart`; its supervisor starts it again. */
+/** The exit code of a node stopped by `cluster restart`. Its supervisor starts it again. */
 export const EXIT_RESTART = 75;
 
-/** What a script learns from each exit code. */
+/** The meaning of each exit code, for scripts. */
 export const EXIT_CODES = [
   { exitCode: EXIT_OK, meaning: 'Done.' },
   { exitCode: EXIT_NEGATIVE, meaning: 'A negative result: the key does not exist, or a condition was not met.' },
@@ -200,8 +201,8 @@ export function isErrorCode(text: string): text is ErrorCode {
 }
 
 /**
- * Every error that leaves dcache. The message names the thing, the limit and what to do next, and is for people;
- * programs read `code`.
+ * The class of every error that leaves dcache. The message is for humans and names the thing, the limit and what to do
+ * next; applications read `code`.
  */
 export class DcacheError extends Error {
   override readonly name = 'DcacheError';
@@ -226,20 +227,23 @@ export class DcacheError extends Error {
   }
 }
 
-/** Somebody is there, but no connection comes about: one end wants TLS, or does not like what the other has shown. */
+/**
+ * Signals that the address is reachable but no connection could be established: one end requires TLS, or rejects what
+ * the other has presented.
+ */
 export class UnsafeAddress extends DcacheError {
   constructor(address: string, why: string) {
     super('UNREACHABLE', `${address} cannot be used: ${why}`);
   }
 }
 
-/** The error as a DcacheError: itself, or INTERNAL with the original as its cause. */
+/** Returns the error itself if it is a DcacheError, otherwise an INTERNAL error with the original as its cause. */
 export function asDcacheError(error: unknown): DcacheError {
   if (error instanceof DcacheError) return error;
   return new DcacheError('INTERNAL', reasonOf(error), { cause: error });
 }
 
-/** What went wrong, in the words of whoever threw it. */
+/** Returns the message of a thrown value. */
 export function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,4 +1,7 @@
-/** FNV-1a, 32 bits: a digest for comparing states in tests and lists in handshakes. Not for secrets, nor for hash tables. */
+/**
+ * A 32-bit FNV-1a digest for comparing states in tests and lists in handshakes. It is not suitable for secrets or hash
+ * tables.
+ */
 export class Fnv32 {
   private hash = 0x811c9dc5;
 
@@ -9,7 +12,7 @@ export class Fnv32 {
     return this;
   }
 
-  /** Any number, as its eight bytes. */
+  /** Adds the eight bytes of any number. */
   number(value: number): this {
     return this.bytes(new Uint8Array(Float64Array.of(value).buffer));
   }

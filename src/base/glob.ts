@@ -1,6 +1,7 @@
 /**
- * Patterns as KEYS, SCAN and CONFIG GET have them: `*` any bytes, `?` one, `[a-c]` and `[^a-c]` one of some or of the others, `\` takes the
- * next byte as it is. Time grows with pattern times text at most: after a mismatch only the last `*` takes one byte more.
+ * This module matches glob patterns as used by KEYS, SCAN and CONFIG GET: `*` matches any bytes, `?` one byte, `[a-c]`
+ * and `[^a-c]` one byte inside or outside a class, and `\` escapes the next byte. The time is at most proportional to
+ * pattern length times text length, because a mismatch backtracks only to the last `*`, which consumes one more byte.
  */
 const STAR = 0x2a;
 const QUESTION = 0x3f;
@@ -35,7 +36,7 @@ export function matchesGlob(pattern: Uint8Array, text: Uint8Array): boolean {
   return p >= pattern.length;
 }
 
-/** What every match begins with. */
+/** Returns the literal prefix that every match starts with. */
 export function literalPrefix(pattern: Uint8Array): Uint8Array {
   const prefix: number[] = [];
   for (let p = 0; p < pattern.length; p++) {
@@ -47,7 +48,7 @@ export function literalPrefix(pattern: Uint8Array): Uint8Array {
   return Uint8Array.from(prefix);
 }
 
-/** Where the pattern goes on if what is at `p` takes `byte`; -1 if it does not. */
+/** Returns the next pattern index if the element at `p` matches `byte`, otherwise -1. */
 function matchOne(pattern: Uint8Array, p: number, byte: number): number {
   switch (pattern[p]) {
     case QUESTION:
@@ -63,7 +64,7 @@ function matchOne(pattern: Uint8Array, p: number, byte: number): number {
   }
 }
 
-/** A class that is not closed goes on to the end of the pattern. */
+/** Matches a character class. An unclosed class extends to the end of the pattern. */
 function matchClass(pattern: Uint8Array, from: number, byte: number): number {
   const isNegated = pattern[from] === CARET;
   let p = isNegated ? from + 1 : from;

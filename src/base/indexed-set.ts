@@ -1,10 +1,10 @@
 /**
- * What is under way, where much comes and goes. A Set or Map of it is dear: V8 gives it a new table every so often, and each old one keeps alive
- * what was in it, and the tables that came after it, until everything is collected. That was a quarter of the processor time of a node
- * that forwards.
+ * An array-backed set for in-flight items with high churn. A Set or Map is expensive for these: V8 periodically gives
+ * it a new table, and each old table keeps its contents and all later tables alive until a full collection. That cost a
+ * quarter of the CPU time of a forwarding node.
  */
 export interface IndexedSetItem {
-  /** The bag's own; -1 while it is in none. */
+  /** The item's index, maintained by the set; -1 while the item is in no set. */
   place: number;
 }
 
@@ -15,18 +15,18 @@ export class IndexedSet<Item extends IndexedSetItem> {
     return this.items.length;
   }
 
-  /** In no order that means anything. Borrowed: not to be held on to while something is added or taken out. */
+  /** The items, in unspecified order. The array is borrowed and must not be held across additions or deletions. */
   get all(): readonly Item[] {
     return this.items;
   }
 
-  /** @param item in no bag */
+  /** @param item An item that is not in any set. */
   add(item: Item): void {
     item.place = this.items.length;
     this.items.push(item);
   }
 
-  /** False if it was not there. */
+  /** Removes the item. Returns false if it was not in the set. */
   delete(item: Item): boolean {
     const { place } = item;
     if (this.items[place] !== item) return false;

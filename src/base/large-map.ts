@@ -1,10 +1,11 @@
 /**
- * A map by strings that grows without a pause. A Map doubles its table in one go, which takes 50 ms at a quarter of a million entries, and twice as long each
- * time; here what comes after the first few thousand is spread over many. Entries keep the order in which they came, and none is taken out.
+ * This module provides a string-keyed map that grows without a long pause. A Map doubles its table in one step, which
+ * takes 50 ms at a quarter of a million entries and twice as long each time. Here the entries after the first few
+ * thousand are spread over many maps. Entries keep their insertion order and cannot be deleted individually.
  */
 
 const FIRST_ENTRIES = 16_384;
-/** A power of two. */
+/** The number of maps that later entries are spread over; a power of two. */
 const PARTS = 256;
 
 export class LargeMap<Value> implements Iterable<[string, Value]> {
@@ -50,7 +51,7 @@ export class LargeMap<Value> implements Iterable<[string, Value]> {
     yield* this.later?.keys ?? [];
   }
 
-  /** The one that has the key, or would get it. */
+  /** Returns the map that contains the key or would receive it. */
   private mapOf(key: string): Map<string, Value> {
     const { first, later } = this;
     if (later === undefined || first.has(key)) return first;

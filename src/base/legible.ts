@@ -1,9 +1,12 @@
-/** Texts of users among words of ours. Pure. */
+/** This module makes user-supplied text safe to embed in messages. It is pure. */
 
-/** Signs that turn text round. */
+/** The Unicode bidirectional control characters. */
 const TURNS = /[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
 
-/** Shows signs that turn text round by their numbers: `gnp.exe` is not to read `exe.png`. What is longer than `most` characters ends in dots. */
+/**
+ * Escapes bidirectional control characters, so that `gnp.exe` cannot be displayed as `exe.png`. Text longer than `most`
+ * characters is truncated with an ellipsis.
+ */
 export function legible(text: string, most = Infinity): string {
   // A long one is not taken apart to its end.
   const signs = text.length > most ? [...text.slice(0, 2 * (most + 1))] : [];

@@ -1,6 +1,6 @@
 /**
- * Every bound of the program in one place, with the relations between them. A wrong combination does not start.
- * Sizes end in Bytes, times in Ms.
+ * This module defines every limit of dcache in one place and asserts the relations between them, so an invalid
+ * combination fails at startup. Names of sizes end in Bytes, and names of times in Ms.
  */
 import { assert } from './assert.js';
 
@@ -8,184 +8,262 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 export const LIMITS = {
-  /** A key is 1 byte to this many. */
+  /** The maximum key length. The minimum is 1 byte. */
   maxKeyBytes: 64 * KIB,
-  /** A value is 0 bytes to this many. */
+  /** The maximum value length. A value may be empty. */
   maxValueBytes: 64 * MIB,
-  /** Keys and values that one transaction names; and again values that it writes and answers. It is one entry of a log. */
+  /**
+   * Limits the keys and values that one transaction names and, separately, the values that it writes and returns. A
+   * transaction is one log entry.
+   */
   maxTransactionBytes: 1 * MIB,
   maxTransactionRequests: 10_000,
-  /** Records that one change of a hash writes. It is one entry of a log. */
+  /** Limits the records that one change to a hash writes. The change is one log entry. */
   maxHashChangeBytes: 8 * MIB,
-  /** Elements that one atomic pop or stream read hands out from a key, and bytes that those of one script or transaction hand out together. */
+  /**
+   * Limits the elements that one atomic pop or stream read delivers from a key, and the total bytes that those of one
+   * script or transaction deliver.
+   */
   maxDeliveredElements: 200_000,
   maxDeliveredBytes: 48 * MIB,
-  /** Entries that one XREADGROUP or XAUTOCLAIM returns from a stream, and the bytes of entries after which it or XCLAIM stops. */
+  /**
+   * Limits the entries that one XREADGROUP or XAUTOCLAIM returns from a stream, and the entry bytes after which these
+   * commands or XCLAIM stop.
+   */
   maxGroupReadEntries: 10_000,
   maxGroupReadBytes: 32 * MIB,
-  /** Text of a script of the Redis protocol: nobody else is served while it is compiled. */
+  /** The maximum source size of a Redis script. No other request is served while it is compiled. */
   maxScriptBytes: 64 * KIB,
-  /** Of a script: nor while it runs. */
+  /** The maximum number of steps of a script. No other request is served while it runs. */
   maxScriptSteps: 1_000_000,
-  /** Of all strings and tables that a script makes, kept or not. */
+  /** The maximum total size of the strings and tables that a script allocates, whether or not it keeps them. */
   maxScriptMemoryBytes: 16 * MIB,
-  /** Keys that a script which runs in turns may change, or depend on: all of that is one entry of a log, applied in one turn. */
+  /**
+   * Limits the keys that a time-sliced script may change or depend on. All of them go into one log entry, which is
+   * applied in one event-loop iteration.
+   */
   maxLongScriptKeys: 200_000,
-  /** Its changes in ecc mode. Each takes up to 10 µs of that turn, and a node whose turn outlasts its lease is taken out. */
+  /**
+   * Limits the changes of a time-sliced script in ecc mode. Each takes up to 10 µs of that event-loop iteration, and a
+   * node whose iteration outlasts its lease is removed.
+   */
   maxEccScriptChanges: 20_000,
-  /** Names that the calls of KEYS in a script find together: they travel with it. */
+  /** Limits the total size of the names that the KEYS calls of a script find, because they are sent with the script. */
   maxScriptListBytes: 512 * KIB,
-  /** Texts of scripts that a node keeps for EVALSHA; the last one in any case. */
+  /** Limits the script sources that a node caches for EVALSHA. The latest one is always kept. */
   maxScriptTextBytes: 32 * MIB,
-  /** A value above this travels in pieces: on a Session, between nodes, and in the logs of both modes. */
+  /** A value above this size is transferred in pieces: on a Session, between nodes, and in the logs of both modes. */
   largeValueBytes: 1 * MIB,
-  /** What values are packed with. The first byte of a value reaches so far back. */
+  /** The maximum size of a compression dictionary. A match at the first byte of a value can reach this far back. */
   maxDictionaryBytes: 64 * KIB - 1,
-  /** A compressed value that takes more stays as it is: it fits a record of the store. */
+  /** The maximum compressed size, which fits in one store record. A value that would be larger stays uncompressed. */
   maxPackedBytes: 16 * KIB,
-  /** Old ones stay until nothing is packed with them any more. All are in each snapshot of the Raft log. */
+  /**
+   * The maximum number of dictionaries. Old ones stay until no value is compressed with them. Every Raft snapshot
+   * contains all of them.
+   */
   maxDictionaries: 8,
-  /** One piece of a large value. */
+  /** The size of one piece of a large value. */
   valuePieceBytes: 512 * KIB,
-  /** Bytes of pieces that a leader of raft mode has proposed and not applied: small writes never wait for more of them. */
+  /**
+   * Limits the bytes of pieces that a leader in raft mode has proposed but not applied. Small writes never wait behind
+   * more than this.
+   */
   maxPieceBytesUnderWay: 4 * MIB,
-  /** Bytes of large values on their way to a node on one session; a larger value goes alone. */
+  /** Limits the bytes of large values in flight to a node on one session. A larger value is sent alone. */
   maxLargeBytesPerSession: 32 * MIB,
   /**
-   * Bytes of large values that one node has on their way in from clients; as many from other nodes, which have budgets of their own
-   * so that two nodes that forward to each other do not wait for each other; and as many in answers to what it has forwarded. A larger
-   * value goes alone. All of it is memory beside the cap.
+   * Limits the bytes of large values in flight to one node from clients. The same limit applies separately to values
+   * from other nodes, so that two nodes that forward to each other do not wait for each other, and to replies to
+   * forwarded requests. A larger value is sent alone. None of this memory counts towards the memory limit.
    */
   maxLargeBytesInFlight: 32 * MIB,
   /**
-   * Bytes of other values, those that come whole, which a node works on at a time; budgets as above. Each is there in up to ten copies: in the
-   * log, on its way to other nodes and to the disk.
+   * Limits the bytes of values that arrive in one piece and that a node processes at a time, with separate budgets as
+   * above. Each value exists in up to ten copies: in the log, and in flight to other nodes and to the disk.
    */
   maxWholeBytesInFlight: 4 * MIB,
-  /** Large values that a session has announced and not sent yet. */
+  /** Limits the large values that a session has announced but not yet sent. */
   maxAnnouncedValues: 1_024,
-  /** Bytes of large values that a session announces at a time; a larger value goes alone. The next ones wait where they are definitely not done. */
+  /**
+   * Limits the bytes of large values that a session announces at a time; a larger value is sent alone. Further requests
+   * wait unsent, so they are definitely not done.
+   */
   maxAnnouncedBytes: 64 * MIB,
-  /** Pages with values that one session has under way: the copy of a large value is made for each. */
+  /** Limits the scan pages with values that one session has in flight, because each may copy a large value. */
   maxScansPerSession: 4,
-  /** One gRPC message, either way, between clients and nodes: a value, its key and the frame around them. */
+  /**
+   * The maximum size of a gRPC message between a client and a node, in either direction: a value, its key and their
+   * framing.
+   */
   maxClientMessageBytes: 65 * MIB,
-  /** One gRPC message between control threads. Carries at least one entry, however large. */
+  /**
+   * The maximum size of a gRPC message between control threads. A message carries at least one entry, however large.
+   */
   maxPeerMessageBytes: 66 * MIB,
-  /** Entries of one Raft append message are cut at this size, but it holds at least one entry. */
+  /** The size at which the entries of a Raft append message are split. A message holds at least one entry. */
   maxAppendBytes: 1 * MIB,
-  /** Append messages under way to one follower. */
+  /** Limits the append messages in flight to one follower. */
   maxInflightAppends: 256,
-  /** Bytes of entries under way to one follower, each in several copies on its way out; one append is sent even if it is larger. */
+  /**
+   * Limits the entry bytes in flight to one follower, which are copied several times on their way out. One append is
+   * sent even if it is larger.
+   */
   maxInflightAppendBytes: 4 * MIB,
-  /** Proposed but uncommitted bytes that a leader holds before it refuses. */
+  /** Limits the proposed but uncommitted bytes that a leader holds before it refuses proposals. */
   maxUncommittedBytes: 128 * MIB,
-  /** Committed bytes that one Ready hands to the state machine. */
+  /** Limits the committed bytes that one Ready passes to the state machine. */
   maxCommittedBytesPerReady: 4 * MIB,
-  /** Bytes of the newest log entries kept in memory, so that replication does not read the disk. */
+  /** Limits the bytes of recent log entries kept in memory so that replication does not read the disk. */
   maxLogTailBytes: 8 * MIB,
-  /** Length of the journal in front of the log's database: what goes into it in one transaction, some 10 ms long. */
+  /**
+   * The size of the journal in front of the log database. Its contents move to the database in one transaction of about
+   * 10 ms.
+   */
   journalBytes: 2 * MIB,
-  /** Messages that one actor may have waiting. */
+  /** Limits the messages queued for one actor. */
   maxMailboxMessages: 16_384,
-  /** Bytes that one actor may have waiting. */
+  /** Limits the bytes queued for one actor. */
   maxMailboxBytes: 192 * MIB,
-  /** Client requests that one node works on at a time. */
+  /** Limits the client requests that one node processes at a time. */
   maxRequestsInFlight: 8_192,
-  /** Of one session, so that several can be busy; the next ones wait where they are definitely not done. */
+  /**
+   * Limits the in-flight requests of one session, so that several sessions can be busy. Further requests wait unsent,
+   * so they are definitely not done.
+   */
   maxRequestsPerSession: 4_096,
-  /** Bytes of client requests that one node works on at a time. */
+  /** Limits the bytes of client requests that one node processes at a time. */
   maxRequestBytesInFlight: 320 * MIB,
-  /** A batch of requests or replies on a Session stream is cut at this size, but holds at least one. */
+  /** The size at which a batch of requests or replies on a Session stream is split. A batch holds at least one. */
   maxSessionBatchBytes: 1 * MIB,
-  /** Keys of one page of a scan. */
+  /** The maximum number of keys in one scan page. */
   maxScanPage: 10_000,
   defaultScanPage: 1_000,
-  /** Bytes of keys and values in one page of a scan, after the first entry. */
+  /** Limits the bytes of keys and values in one scan page, after the first entry. */
   maxScanPageBytes: 1 * MIB,
-  /** Entries of the index that one page of a scan looks at: a bound on its pause when few keys have the prefix. */
+  /** Limits the index entries that one scan page examines, which bounds the pause when few keys have the prefix. */
   maxScanLooks: 20_000,
-  /** A cursor holds a key at most, and says what it belongs to. */
+  /** The maximum size of a cursor, which holds at most one key and identifies what it belongs to. */
   maxCursorBytes: 65 * KIB,
-  /** Values marked as read, for `lru` eviction, in one batch of writes. */
+  /** Limits the values that one write batch marks as read for `lru` eviction. */
   maxReadMarks: 1_024,
-  /** Longest time to live: about 100 years. */
+  /** The maximum TTL, about 100 years. */
   maxTtlMs: 100 * 366 * 24 * 3600 * 1000,
-  /** Voters and learners of one Raft group. */
+  /** The maximum number of voters and learners in one Raft group. */
   maxNodes: 63,
-  /** Pairs of a key and a near cache that holds it, at one node; and near caches that a write to one key may have to wait for. */
+  /**
+   * Limits the (key, near cache) pairs that one node tracks, and the near caches that a write to one key may have to
+   * wait for.
+   */
   maxHeldPairs: 500_000,
   maxHoldersOfKey: 256,
-  /** Keys that the Redis clients of one node are told of when they change, and prefixes of one client. */
+  /**
+   * Limits the keys that one node tracks for the client-side caches of its Redis clients, and the tracked prefixes of
+   * one client.
+   */
   maxTrackedKeys: 100_000,
   maxTrackedPrefixes: 256,
-  /** Users of a cluster. All of them are part of every snapshot's description, and go to the main thread whenever one changes. */
+  /**
+   * The maximum number of users in a cluster. All users are in the metadata of every snapshot, and are sent to the main
+   * thread whenever one changes.
+   */
   maxUsers: 1_000,
   maxUserPasswords: 8,
   maxUserPrefixes: 256,
-  /** Of one user, together. */
+  /** Limits the total size of one user's prefixes. */
   maxUserPrefixBytes: 16 * KIB,
-  /** Deadline of one client request when the client names none. */
+  /** The timeout of a client request that specifies none. */
   defaultRequestTimeoutMs: 5_000,
   maxRequestTimeoutMs: 600_000,
-  /** Entries of one append message between members of a partition; it holds at least one entry. */
+  /**
+   * Limits the entry bytes in one append message between members of a partition. A message holds at least one entry.
+   */
   maxPartitionAppendBytes: 1 * MIB,
-  /** Bytes of a partition's entries under way to one peer. */
+  /** Limits the bytes of a partition's entries in flight to one peer. */
   maxPartitionInflightBytes: 8 * MIB,
-  /** Uncommitted bytes of a partition's log above which its primary takes no writes. */
+  /** The uncommitted bytes in a partition's log above which its primary accepts no writes. */
   maxPartitionUncommittedBytes: 16 * MIB,
-  /** Bytes of committed entries that a primary keeps for a learner that lags; then the learner begins anew. */
+  /**
+   * Limits the bytes of committed entries that a primary retains for a lagging learner. Beyond this, the learner
+   * restarts its resync.
+   */
   maxLearnerLogBytes: 64 * MIB,
-  /** Entries that one change of a store may make: the largest value, its old one and cleaning. */
+  /**
+   * Limits the entries that one store change may produce: the largest value, the value that it replaces, and cleaning.
+   */
   maxEntriesPerChange: 256,
-  /** Segments under way to one learner of one partition. */
+  /** Limits the segments in flight to one learner of one partition. */
   maxTransferSegments: 64,
-  /** Bytes of segments under way from a node to one learner, all partitions together: in copies there, and in sockets. Exceeded by one at most. */
+  /**
+   * Limits the segment bytes in flight from a node to one learner over all partitions, counting copies at the learner
+   * and in sockets. It is exceeded by at most one segment.
+   */
   maxTransferBytes: 8 * MIB,
-  /** Bytes of a partition's log that a learner holds before it knows what it can keep; then it keeps nothing. */
+  /**
+   * Limits the bytes of a partition's log that a learner buffers before it knows which segments it can keep. Beyond
+   * this, it keeps none.
+   */
   maxUndecidedLogBytes: 16 * MIB,
-  /** Data positions of a group, k. What the erasure code's tables hold. */
+  /** The maximum number of data positions in a group (k), set by the tables of the erasure code. */
   maxDataPositions: 24,
-  /** Parity positions of a group, m. */
+  /** The maximum number of parity positions in a group (m). */
   maxParityPositions: 6,
-  /** One shard of a stripe, and so one segment. */
+  /** The maximum size of one shard of a stripe, and therefore of one segment. */
   maxShardBytes: 16 * MIB,
-  /** Compiled schedules that one codec keeps, by pattern of shards at hand. */
+  /** Limits the compiled schedules that one codec caches, one per pattern of available shards. */
   maxCodecSchedules: 512,
-  /** An entry of a partition's log is cut at this size, but holds at least one location command. */
+  /** The size at which an entry of a partition's log is split. An entry holds at least one location command. */
   maxEntryBytes: 1 * MIB,
-  /** One message on a data link: the begin of a transfer, or all that a holder has of a stripe. */
+  /**
+   * The maximum size of a message on a data link, such as the start of a transfer or everything that a holder has of a
+   * stripe.
+   */
   maxDataMessageBytes: 16 * MIB,
-  /** Messages of one turn on a data link are cut into frames at this size, but a frame holds at least one. */
+  /**
+   * The size at which the data-link messages of one event-loop iteration are split into frames. A frame holds at least
+   * one message.
+   */
   maxDataFrameBytes: 4 * MIB,
-  /** Arguments of one request of the Redis protocol, as Redis has it. */
+  /** The maximum number of arguments in one Redis request, as in Redis. */
   maxRedisArguments: 1_048_576,
-  /** All arguments of one such request: a value, its key and options. What is larger is read to its end and refused. */
+  /**
+   * The maximum total size of the arguments of a Redis request: a value, its key and options. A larger request is read
+   * to its end and refused.
+   */
   maxRedisRequestBytes: 65 * MIB,
-  /** Connections to the Redis port; idle ones cost little. */
+  /** The maximum number of connections to the Redis port. Idle ones cost little. */
   maxRedisConnections: 50_000,
   maxHttpConnections: 64,
-  /** Requests that one of them has under way; the next ones wait in its socket. */
+  /** Limits the in-flight requests of one Redis connection. Further requests wait in its socket. */
   maxRequestsPerRedisConnection: 1_024,
-  /** Requests that all of them have under way. */
+  /** Limits the in-flight requests of all Redis connections together. */
   maxRedisRequestsInFlight: 4_096,
-  /** Bytes of answers that a client has not taken: above it nothing more of what it asks is begun. */
+  /** The bytes of unread replies above which no further request of that client is started. */
   maxRedisBacklogBytes: 1 * MIB,
-  /** Names that one KEYS answers. */
+  /** Limits the bytes of names in one KEYS reply. */
   maxRedisKeysReplyBytes: 64 * MIB,
-  /** Values that one MGET answers. */
+  /** Limits the bytes of values in one MGET reply. */
   maxRedisValuesReplyBytes: 256 * MIB,
-  /** Bytes handed to a data link that its socket has not taken; above it the connection is given up. */
+  /** Limits the bytes queued on a data link that its socket has not accepted. Above this, the connection is closed. */
   maxLinkBacklogBytes: 64 * MIB,
-  /** Connections that others may have made to the data port: two a node, their successors, and strangers on their way out. */
+  /**
+   * Limits the incoming connections to the data port: two per node, their replacements, and unknown peers that are
+   * being disconnected.
+   */
   maxIncomingLinks: 256,
-  /** One request or answer on a forwarding link: a value that is not large, its key, a page of keys. */
+  /** The maximum size of a request or reply on a forwarding link: a non-large value with its key, or a page of keys. */
   maxForwardedBytes: 2 * MIB,
-  /** Requests that a forwarding link has written and not had answered: the next ones wait where they are definitely not done. */
+  /**
+   * Limits the unanswered requests written to a forwarding link. Further requests wait unsent, so they are definitely
+   * not done.
+   */
   maxForwardsUnderWay: 4_096,
-  /** Bytes that wait for the socket of a forwarding link: above it requests are refused, and answers with values sent another way. */
+  /**
+   * Limits the bytes queued for the socket of a forwarding link. Above this, requests are refused and replies with
+   * values take another route.
+   */
   maxForwardBacklogBytes: 32 * MIB,
-  /** The same for answers to a client, of whom there are many. */
+  /** The corresponding backlog limit for replies to one client. It is lower because there are many clients. */
   maxClientBacklogBytes: 8 * MIB,
 } as const;
 

@@ -1,9 +1,10 @@
 /**
- * Logging as cores and actors see it: fields and a sentence. system/logger.ts writes it out; tests record it.
- * Fields are scalars by type, so that nobody hands over a request, and with it a stored value, by accident.
+ * This module defines the logging interface of cores and actors: a line consists of fields and a sentence.
+ * system/logger.ts writes the lines, and tests record them. The type allows only scalar fields, so that a request, and
+ * with it a stored value, cannot be logged by accident.
  */
 
-/** From the most to the least talkative. `fatal`: the process ends because of it. */
+/** The log levels, from most to least verbose. `fatal` means that the process exits because of the event. */
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'fatal'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
@@ -11,19 +12,19 @@ export function isLogLevel(text: string): text is LogLevel {
   return (LOG_LEVELS as readonly string[]).includes(text);
 }
 
-/** Names of fields end in Ms or Bytes where they are times or sizes. An undefined field is left out. */
+/** The fields of a log line. Names of times end in Ms, and names of sizes in Bytes. An undefined field is omitted. */
 export type LogFields = Readonly<Record<string, string | number | boolean | undefined>>;
 
 type LogMethod = (fields: LogFields, message: string) => void;
 
 export interface Logger extends Readonly<Record<LogLevel, LogMethod>> {
-  /** Whether lines of this level are written; ask before computing fields that are costly. */
+  /** Returns whether lines of this level are written. Check it before computing expensive fields. */
   isEnabled(level: LogLevel): boolean;
-  /** A logger whose lines name the component, and carry `fields` besides their own. */
+  /** Returns a logger whose lines name the component and carry `fields` in addition to their own. */
   child(component: string, fields?: LogFields): Logger;
 }
 
-/** Writes nothing. */
+/** A logger that discards everything. */
 export const NULL_LOGGER: Logger = {
   debug: () => undefined,
   info: () => undefined,
@@ -34,7 +35,10 @@ export const NULL_LOGGER: Logger = {
   child: () => NULL_LOGGER,
 };
 
-/** The fields that describe an error: its message, its code if it has one, its stack, and the messages of its causes. */
+/**
+ * Returns the fields that describe an error: its message, its code if it has one, its stack, and the messages of its
+ * causes.
+ */
 export function errorFields(error: unknown): LogFields {
   if (!(error instanceof Error)) return { error: String(error) };
   const code = 'code' in error && typeof error.code === 'string' ? error.code : undefined;

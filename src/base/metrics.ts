@@ -1,6 +1,6 @@
 /**
- * What a node measures: one table of metrics, and the interface by which actors count without knowing who shows it.
- * metrics keeps the numbers and writes them in the Prometheus format.
+ * This module defines the table of a node's metrics, and the interface through which actors record them without knowing
+ * the exporter. The metrics module stores the numbers and writes them in the Prometheus format.
  */
 
 export interface MetricRow {
@@ -8,15 +8,18 @@ export interface MetricRow {
   readonly name: `dcache_${string}`;
   readonly help: string;
   readonly labels: readonly string[];
-  /** What its only label can be, where that is a fixed set. Such counters are there from the start, like those without a label. */
+  /**
+   * The possible values of the metric's only label, if they are a fixed set. Such counters exist from startup, like
+   * those without a label.
+   */
   readonly values?: readonly string[];
-  /** Upper bounds, ascending; only histograms have them. */
+  /** The upper bounds of the buckets in ascending order. Only histograms have them. */
   readonly buckets?: readonly number[];
 }
 
 const DURATION_BUCKETS = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10];
 
-/** The public names. Durations are in seconds and sizes in bytes, as Prometheus has it. */
+/** The public metrics. Durations are in seconds and sizes in bytes, following Prometheus conventions. */
 export const METRICS = {
   requests: {
     type: 'counter',
@@ -352,27 +355,30 @@ type ValueOf<Row> = Row extends { readonly values: readonly (infer Value extends
 export type LabelsOf<N extends MetricName> = Readonly<Record<Table[N]['labels'][number], ValueOf<Table[N]>>>;
 
 export interface Counter {
-  /** @param amount 0 or more; 1 if left out */
+  /** @param amount A non-negative increment; 1 by default. */
   add(amount?: number): void;
 }
 
 export interface Histogram {
-  /** @param value in the unit that the metric's name says */
+  /** @param value The observation, in the unit given by the metric's name. */
   observe(value: number): void;
 }
 
 /**
- * Hands out the counters of a node. The same name and labels give the same counter, so a caller that counts often keeps
- * what it was handed.
+ * Provides the metrics of a node. The same name and labels yield the same counter, so a caller on a hot path should
+ * keep the returned object.
  */
 export interface Metrics {
   counter<N extends CounterName>(name: N, labels: LabelsOf<N>): Counter;
   histogram<N extends HistogramName>(name: N, labels: LabelsOf<N>): Histogram;
-  /** Calls `read` whenever somebody looks. A later reader for the same name and labels replaces the earlier one. */
+  /**
+   * Registers a gauge that calls `read` on every scrape. A later registration with the same name and labels replaces
+   * the earlier one.
+   */
   gauge<N extends GaugeName>(name: N, labels: LabelsOf<N>, read: () => number): void;
 }
 
 const IGNORE: Counter & Histogram = { add: () => undefined, observe: () => undefined };
 
-/** Counts nothing. */
+/** An implementation that records nothing. */
 export const NULL_METRICS: Metrics = { counter: () => IGNORE, histogram: () => IGNORE, gauge: () => undefined };

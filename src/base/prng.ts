@@ -1,7 +1,8 @@
 /**
- * Seeded integer pseudo-random numbers for cores and simulator. Not for secrets.
- * sfc32 (Chris Doty-Humphrey, PractRand): 128 bits of state, 32-bit integer arithmetic only, so every machine draws
- * the same numbers. Seeded through splitmix32 so that neighbouring seeds give unrelated streams.
+ * A seeded generator of pseudo-random integers for the cores and the simulator. It is not suitable for secrets. The
+ * algorithm is sfc32 (Chris Doty-Humphrey, PractRand), with 128 bits of state and only 32-bit integer arithmetic, so
+ * every machine draws the same numbers. It is seeded through splitmix32 so that neighbouring seeds give unrelated
+ * streams.
  */
 export class Prng {
   private a: number;
@@ -9,7 +10,7 @@ export class Prng {
   private c: number;
   private counter = 1;
 
-  /** @param seed any integer; its low 32 bits and the next 21 count. */
+  /** @param seed Any integer. Its low 32 bits and the next 21 are used. */
   constructor(seed: number) {
     let state = seed >>> 0;
     const next = (): number => {
@@ -26,7 +27,7 @@ export class Prng {
     for (let i = 0; i < 12; i++) this.uint32();
   }
 
-  /** Uniform in 0..2^32-1. */
+  /** Returns a uniform integer in 0..2^32-1. */
   uint32(): number {
     const result = (this.a + this.b + this.counter) >>> 0;
     this.counter = (this.counter + 1) >>> 0;
@@ -36,7 +37,7 @@ export class Prng {
     return result;
   }
 
-  /** Uniform in 0..bound-1; `bound` in 1..2^32. Rejection sampling, so there is no bias. */
+  /** Returns a uniform integer in 0..bound-1, for `bound` in 1..2^32. Rejection sampling avoids bias. */
   below(bound: number): number {
     if (!(Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32)) throw new RangeError('bound must be in 1..2^32');
     const limit = 2 ** 32 - (2 ** 32 % bound);
@@ -45,23 +46,23 @@ export class Prng {
     return draw % bound;
   }
 
-  /** Uniform in low..high, both included. */
+  /** Returns a uniform integer in low..high, inclusive. */
   between(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
 
-  /** True with probability `numerator / denominator`. */
+  /** Returns true with probability `numerator / denominator`. */
   chance(numerator: number, denominator: number): boolean {
     return this.below(denominator) < numerator;
   }
 
-  /** One element of a list that is not empty. */
+  /** Returns a random element of a non-empty list. */
   pick<T>(list: readonly [T, ...T[]] | readonly T[]): T {
     if (list.length === 0) throw new RangeError('cannot pick from an empty list');
     return list[this.below(list.length)] as T;
   }
 
-  /** A new generator whose stream does not overlap with this one in practice. */
+  /** Returns a new generator whose stream does not overlap with this one in practice. */
   fork(): Prng {
     return new Prng(this.uint32() * 2 ** 21 + (this.uint32() >>> 11));
   }

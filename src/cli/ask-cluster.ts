@@ -1,16 +1,16 @@
-/** One question to a cluster: asks the endpoints in order until one answers. */
+/** Sends one request to a cluster, trying the endpoints in order until one replies. */
 import type { Dialer } from '../security/dialer.js';
 import { DcacheError, UnsafeAddress, type ErrorCode } from '../base/errors.js';
 import { portHint } from './hints/port-hint.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
 import { dialerOf } from './flags/credentials.js';
 
-/** Another node may know better: this one is leaving, was removed, or knows no leader. */
+/** Errors after which another node is worth trying: this one is shutting down, was removed or knows no leader. */
 const ELSEWHERE: readonly ErrorCode[] = ['SHUTTING_DOWN', 'NO_LEADER'];
 
 /**
- * Rejects with UNREACHABLE when no endpoint answers, else with what one of them says. A change that may be done already is not asked for again,
- * and that is what it rejects with then.
+ * Rejects with UNREACHABLE if no endpoint responds, and otherwise with the error that one of them returned. A change
+ * that may already have been applied is not retried, and its error is the one reported.
  */
 export async function askCluster<T>(
   flags: Connection,

@@ -1,4 +1,4 @@
-/** What all commands share: flags, environment variables, JSON output, and the connection to a cluster. */
+/** Provides what all commands share: flags, environment variables, JSON output and the connection to a cluster. */
 import { Command, Flags, type Interfaces } from '@oclif/core';
 import { durationMs } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
@@ -9,7 +9,7 @@ import { credentialsOf, credentialFlags, type CredentialFlags } from './flags/cr
 import { portHint } from './hints/port-hint.js';
 import { reaching } from './hints/connection-hints.js';
 
-/** Of flags or arguments, as oclif has it. */
+/** oclif's type for parsed flags or arguments. */
 type Outcome = Interfaces.OutputFlags<Interfaces.FlagInput>;
 
 export abstract class BaseCommand extends Command {
@@ -19,7 +19,10 @@ export abstract class BaseCommand extends Command {
     debug: Flags.boolean({ description: 'show stack traces', env: 'DCACHE_DEBUG', helpGroup: 'GLOBAL' }),
   };
 
-  /** A missing argument is an error: oclif would take stdin for it, which is a value, or what a loop goes through. */
+  /**
+   * Treats a missing argument as an error. By default oclif would read it from stdin, which may hold a value or the
+   * input of a shell loop.
+   */
   protected override async parse<F extends Outcome, B extends Outcome, A extends Outcome>(
     options?: Interfaces.Input<F, B, A>,
     argv?: string[],
@@ -34,23 +37,26 @@ export abstract class BaseCommand extends Command {
     return parsed;
   }
 
-  /** Without oclif's colours, for which it would have to hold values of many MiB against patterns. */
+  /** Writes JSON without oclif's colouring, which would run regular expressions over values of many MiB. */
   protected override logJson(json: unknown): void {
     process.stdout.write(`${JSON.stringify(json, null, 2)}\n`);
   }
 
-  /** Says something to a person. What is no text of users may have commands in it, which are made whole. */
+  /**
+   * Prints a message for the operator, with the connection flags added to any commands in it. The text must not be user
+   * data.
+   */
   protected advise(words: string): void {
     this.log(reaching(words));
   }
 
-  /** Failures are reported in one place (failure.ts), with --json too. */
+  /** Rethrows, so that failures are reported in one place (failure.ts), also with --json. */
   protected override catch(error: Error): Promise<never> {
     return Promise.reject(error);
   }
 }
 
-/** For commands that ask a running cluster. */
+/** The flags of commands that connect to a running cluster. */
 export const connectionFlags = {
   endpoints: Flags.string({
     char: 'e',
@@ -74,7 +80,7 @@ export const connectionFlags = {
   }),
 };
 
-/** What they say. */
+/** The parsed values of the connection flags. */
 export interface Connection extends CredentialFlags {
   readonly endpoints: string;
   readonly timeout: string;
@@ -87,7 +93,7 @@ export function splitEndpoints(text: string): string[] {
     .filter((part) => part !== '');
 }
 
-/** Runs `work` with a client that is closed afterwards, whatever happens. */
+/** Runs `work` with a client that is always closed afterwards. */
 export async function withClient<T>(flags: Connection, work: (client: DcacheClient<Buffer>) => Promise<T>): Promise<T> {
   const client = new DcacheClient({
     codec: bufferCodec,
@@ -108,12 +114,12 @@ export async function withClient<T>(flags: Connection, work: (client: DcacheClie
   }
 }
 
-/** A duration like 500ms, 5s, 1.5h in ms. Throws INVALID_ARGUMENT naming the flag. */
+/** Parses a duration such as 500ms, 5s or 1.5h into ms. Throws INVALID_ARGUMENT, naming the flag. */
 export function parseDuration(flag: string, text: string): number {
   return parseTime(`--${flag}`, text);
 }
 
-/** As parseDuration, for what is no flag. */
+/** Parses a duration like `parseDuration`, for a value that is not a flag. */
 export function parseTime(what: string, text: string): number {
   const ms = durationMs(text);
   if (ms === undefined) {

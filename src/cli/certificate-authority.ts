@@ -1,4 +1,4 @@
-/** Makes certificates for a cluster: an authority of its own, and what it signs for nodes and clients. */
+/** Creates certificates for a cluster: a private CA, and the node and client certificates that it signs. */
 import 'reflect-metadata'; // asked for by the next one
 import {
   AuthorityKeyIdentifierExtension,
@@ -16,7 +16,7 @@ import { createPrivateKey, KeyObject, randomBytes, webcrypto } from 'node:crypto
 import { isIP } from 'node:net';
 import { NODE_UNIT } from '../security/node-security.js';
 
-/** In PEM form. */
+/** A certificate and its private key, in PEM format. */
 export interface CertificateAndKey {
   readonly cert: string;
   readonly key: string;
@@ -29,7 +29,7 @@ export interface Validity {
 
 export interface CertificateRequest {
   readonly name: string;
-  /** Names and addresses by which it is found; none for one that only connects to others. */
+  /** The host names and addresses of the holder. Empty for a holder that only makes outgoing connections. */
   readonly hosts: readonly string[];
   readonly isNode: boolean;
   readonly validity: Validity;
@@ -91,7 +91,7 @@ function signingKey(pem: string): Promise<webcrypto.CryptoKey> {
   return webcrypto.subtle.importKey('pkcs8', der, ALGORITHM, false, ['sign']);
 }
 
-/** Positive, and without zeros in front. */
+/** Returns a positive serial number without leading zeros. */
 function newSerial(): string {
   const bytes = randomBytes(16);
   bytes[0] = 0x40 | ((bytes[0] ?? 0) & 0x3f);

@@ -1,4 +1,6 @@
-/** What people and scripts are told when a command fails: one message, one exit code, no stack without --debug. */
+/**
+ * Reports a failed command to operators and scripts: one message, one exit code, and no stack trace without --debug.
+ */
 import { Errors } from '@oclif/core';
 import { stripVTControlCharacters } from 'node:util';
 import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
@@ -7,14 +9,17 @@ import { standardWriter } from '../system/line-writer.js';
 
 const UNREAD_LOG_MS = 3_000;
 
-/** A definite "no" for scripts, such as a missing key: message to stderr, exit code 1. */
+/** A definite "no" for scripts, such as a missing key. The message goes to stderr and the exit code is 1. */
 export class NegativeAnswer extends DcacheError {
   constructor(message: string) {
     super('NOT_FOUND', message);
   }
 }
 
-/** Writes the message and returns the exit code. @param argv the arguments of the command */
+/**
+ * Writes the error message and returns the exit code.
+ * @param argv The command's arguments.
+ */
 export function reportFailure(error: unknown, argv: readonly string[]): number {
   if (error instanceof Errors.ExitError) return error.oclif.exit ?? EXIT_OK;
   const json = argv.includes('--json');
@@ -28,7 +33,9 @@ export function reportFailure(error: unknown, argv: readonly string[]): number {
   return exitCodeOf(failure);
 }
 
-/** As `reportFailure`, for a server, whose stderr is a log: a reader that has stopped reading must not keep the process alive. */
+/**
+ * Works like `reportFailure`, for a server whose stderr is a log. A stalled log reader must not keep the process alive.
+ */
 export function reportServerFailure(error: unknown, argv: readonly string[]): number {
   standardWriter(2).flushSync();
   const exitCode = reportFailure(error, argv);
@@ -36,7 +43,7 @@ export function reportServerFailure(error: unknown, argv: readonly string[]): nu
   return exitCode;
 }
 
-/** Whatever a command has thrown, in the words and with the code of dcache. */
+/** Converts anything that a command throws into an error with a dcache message and code. */
 export function asFailure(error: unknown): DcacheError {
   return isUsageError(error) ? usageError(error) : asDcacheError(error);
 }
@@ -49,12 +56,12 @@ function failureAsJson({ code, outcome, retryable }: DcacheError, message: strin
   return { error: { code, message, outcome, retryable } };
 }
 
-/** What oclif throws for flags and arguments that it cannot make sense of. */
+/** Returns whether the error is one that oclif throws for invalid flags or arguments. */
 function isUsageError(error: unknown): error is Error {
   return error instanceof Errors.CLIError || (error instanceof Error && 'oclif' in error);
 }
 
-/** oclif puts hints into lines of their own and colours some. */
+/** Cleans up an oclif usage error, which has hints on separate lines and may contain colour codes. */
 function usageError(error: Error): DcacheError {
   const message = stripVTControlCharacters(error.message)
     .replace(/\nSee more help with --help$/, '')

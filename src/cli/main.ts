@@ -1,4 +1,6 @@
-/** The command line: hands the arguments to oclif, and turns what goes wrong into a message and an exit code. */
+/**
+ * Implements the CLI entry point: passes the arguments to oclif, and turns failures into a message and an exit code.
+ */
 import { Config, run, settings } from '@oclif/core';
 import { fileURLToPath } from 'node:url';
 import { reportFailure } from './failure.js';
@@ -12,7 +14,10 @@ settings.enableAutoTranspile = false;
 
 const VARIABLES = 'Flags can be set as environment variables: --ttl as DCACHE_TTL.\n';
 
-/** @param rootUrl the folder of package.json, as a file: URL. Sets process.exitCode; never rejects. */
+/**
+ * Runs the CLI and sets process.exitCode. Never rejects.
+ * @param rootUrl The directory of package.json, as a file: URL.
+ */
 export async function main(argv: string[], rootUrl: string): Promise<void> {
   watchOutput();
   watchTerminal();
@@ -33,19 +38,24 @@ export async function main(argv: string[], rootUrl: string): Promise<void> {
   }
 }
 
-/** Help for a command that there is not is told by oclif in another way than the command itself. */
+/**
+ * Converts the error for help on an unknown command, which oclif reports differently from the unknown command itself.
+ */
 async function asKnown(error: unknown, rootUrl: string): Promise<unknown> {
   const [, id] = (error instanceof Error && /^Command (\S+) not found\.$/.exec(error.message)) || [];
   if (id === undefined) return error;
   return noSuchCommand(id.split(':'), (await loadConfig(rootUrl)).commandIDs);
 }
 
-/** oclif would take DCACHE_DATA_DIR for its own folder, and load plugins that are named there. */
+/**
+ * Loads oclif's configuration without user plugins. oclif would treat DCACHE_DATA_DIR as its own directory and load the
+ * plugins listed there.
+ */
 function loadConfig(rootUrl: string): Promise<Config> {
   return Config.load({ root: fileURLToPath(rootUrl), userPlugins: false });
 }
 
-/** Beside each flag they would double the help. */
+/** Removes the environment variables from the per-flag help, where they would double its length. */
 function nameVariablesOnce({ commands }: Config): void {
   for (const { flags } of commands) for (const flag of Object.values(flags)) delete flag.env;
 }

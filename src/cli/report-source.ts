@@ -1,7 +1,7 @@
 /**
- * Status reports of a cluster of which any node may be down, hang, or have no place yet: such a node knows nobody, so its word about the
- * others is worth nothing, and one that was removed knows how things were. Asks one node after the other until one answers that belongs to the cluster and knows a leader, and begins
- * with that one the next time.
+ * Fetches status reports from a cluster in which any node may be down, hung or not yet enrolled. An unenrolled node
+ * knows no peers, so its report on them is worthless, and a removed node has a stale view. Nodes are queried in turn
+ * until one responds that belongs to the cluster and knows a leader. The next fetch starts with that node.
  */
 import { fetchClusterReport } from '../grpc/cluster-client.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
@@ -10,10 +10,10 @@ import { noNodeAnswers } from './ask-cluster.js';
 import { parseDuration, splitEndpoints, type Connection } from './base-command.js';
 import { dialerOf } from './flags/credentials.js';
 
-/** A node that hangs is not waited for longer while others may answer. */
+/** The longest wait for a hung node while other nodes may respond. */
 const MAX_TIMEOUT_MS = 2_000;
 
-/** Of the cluster that the flags of a command name. Throws INVALID_ARGUMENT. */
+/** Creates a report source for the cluster that a command's flags specify. Throws INVALID_ARGUMENT. */
 export function reportSource(flags: Connection): ReportSource {
   const dialer = dialerOf(flags);
   return new ReportSource(splitEndpoints(flags.endpoints), parseDuration('timeout', flags.timeout), (...asked) =>
@@ -21,7 +21,7 @@ export function reportSource(flags: Connection): ReportSource {
   );
 }
 
-/** One report. Rejects as `ReportSource.fetch`. */
+/** Fetches one report. Rejects like `ReportSource.fetch`. */
 export async function fetchReport(connection: Connection): Promise<ClusterReport> {
   return reportSource(connection).fetch();
 }
@@ -38,12 +38,12 @@ class SilentNode extends Error {}
 export class ReportSource {
   private addresses: readonly string[];
   private readonly timeoutMs: number;
-  /** Until nobody is waited for any more. */
+  /** The overall timeout, after which no node is waited for. */
   private readonly patienceMs: number;
   private readonly fetchOne: Fetch;
   private unsafe: UnsafeAddress | undefined;
 
-  /** @param addresses client addresses of some nodes; those of the others are learned from them. */
+  /** @param addresses The client addresses of some nodes, from which the others are discovered. */
   constructor(addresses: readonly string[], timeoutMs: number, fetchOne: Fetch) {
     this.addresses = addresses;
     this.timeoutMs = Math.min(timeoutMs, MAX_TIMEOUT_MS);
@@ -51,7 +51,10 @@ export class ReportSource {
     this.fetchOne = fetchOne;
   }
 
-  /** The best report to be had. Rejects with UNREACHABLE when nobody answers, and with what a node answers instead of one. */
+  /**
+   * Returns the best available report. Rejects with UNREACHABLE if no node responds, or with the error that a node
+   * returns.
+   */
   async fetch(): Promise<ClusterReport> {
     let best: Answer | undefined;
     for (const address of this.addresses) {
@@ -71,7 +74,10 @@ export class ReportSource {
     return best.report;
   }
 
-  /** On machines that have much else to do no node may answer so soon: the first one that does at all. */
+  /**
+   * Asks all nodes and takes the first reply, because on heavily loaded machines no node may reply within the short
+   * timeout.
+   */
   private async askAll(): Promise<Answer | undefined> {
     if (this.patienceMs <= this.timeoutMs || this.unsafe !== undefined) return undefined;
     const answers = this.addresses.map(async (address) => {
@@ -89,7 +95,10 @@ export class ReportSource {
     }
   }
 
-  /** When some node does not take part it may be the one that was asked, removed from the cluster: then the leader is believed. */
+  /**
+   * If some node is not participating, it may be the queried node itself, removed from the cluster. The leader's report
+   * is then used instead.
+   */
   private async byLeader(told: ClusterReport): Promise<Answer | undefined> {
     const address = leaderOf(told)?.clientAddress ?? '';
     if (address === '' || told.nodes.every(({ up, notServing }) => !up || notServing === '')) return undefined;

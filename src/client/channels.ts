@@ -1,6 +1,6 @@
 /**
- * Publish and subscribe for programs: one link to any node, since all nodes are one. When it breaks, another node is asked, and listeners are told that they
- * may have missed something.
+ * Implements Pub/Sub for the client library over one link to any node, since channels are cluster-wide. If the link
+ * breaks, the client connects to another node and notifies subscribers that they may have missed messages.
  */
 import type { Message, Subject } from '../links/pubsub/channels.js';
 import { PeerLink } from '../links/pubsub/peer-link.js';
@@ -10,20 +10,23 @@ import type { Dialer } from '../security/dialer.js';
 import { DcacheError } from '../base/errors.js';
 import { encodeKey, type Key } from './options.js';
 
-/** Between two tries, once all nodes have been tried: at first, and at most. */
+/** The initial and maximum backoff between attempts, once all nodes have been tried. */
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 1_000;
 
 export interface Listener {
   readonly subject: Subject;
   readonly name: Uint8Array;
-  /** The bytes are not kept. */
+  /** Receives a message. Its bytes are valid only during the call. */
   onMessage(message: Message): void;
-  /** The connection was lost, and stands again: what was published meanwhile is not heard any more. @param refusal nor is anything else */
+  /**
+   * Called when the connection was lost and has been restored. Messages published in between are lost.
+   * @param refusal If given, the subscription was refused and no further messages will arrive.
+   */
   onMissed(refusal?: DcacheError): void;
 }
 
-/** @param take may throw a DcacheError for what it cannot read */
+/** @param take Handles a message, and may throw a DcacheError for one that it cannot decode. */
 export function listenerOf(
   channel: Key | { readonly pattern: Key },
   onMissed: (why: DcacheError) => void,
@@ -53,13 +56,13 @@ export class ClientChannels {
   private readonly dialer: Dialer;
   private readonly timeoutMs: number;
   private link: PeerLink | undefined;
-  /** Of the endpoints, the one in use. */
+  /** The index of the endpoint in use. */
   private at = 0;
-  /** By the number of the question on the link that stands. */
+  /** The listeners by request number on the current link. */
   private listening = new Map<number, Listener>();
   private readonly listeners = new Set<Listener>();
   private isReturning = false;
-  /** Questions of the program that are not answered. */
+  /** The number of the application's unanswered requests. */
   private inProgress = 0;
   private isClosed = false;
 
@@ -69,13 +72,13 @@ export class ClientChannels {
     this.timeoutMs = timeoutMs;
   }
 
-  /** Resolves with how many have got it, at all nodes. */
+  /** Publishes a message and resolves with the number of subscribers that received it, across all nodes. */
   async publish(channel: Uint8Array, data: Uint8Array): Promise<number> {
     const { numbers } = await this.ask((link) => link.ask({ type: 'publish', isSharded: false, channel, data }));
     return numbers[0] ?? 0;
   }
 
-  /** Resolves when it hears what is published at any node, with what ends that. */
+  /** Resolves with an unsubscribe function once the subscription receives messages published at any node. */
   async listen(listener: Listener): Promise<() => Promise<void>> {
     await this.ask((link) => this.listenOn(link, listener));
     this.listeners.add(listener);
@@ -104,7 +107,7 @@ export class ClientChannels {
     return answer;
   }
 
-  /** Asks one node after the other until one answers. */
+  /** Tries one node after another until one replies. */
   private async ask(work: (link: PeerLink) => Promise<Answer | undefined>): Promise<Answer> {
     const endMs = nowMs() + this.timeoutMs;
     let pauseMs = FIRST_PAUSE_MS;
@@ -155,7 +158,7 @@ export class ClientChannels {
     return link;
   }
 
-  /** Until somebody answers, or nobody listens any more. */
+  /** Resubscribes, retrying until a node replies or no listeners remain. */
   private async listenAgain(): Promise<void> {
     this.isReturning = true;
     for (let pauseMs = FIRST_PAUSE_MS; this.listeners.size > 0; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {

@@ -1,11 +1,12 @@
 /**
- * The client library. Requests made in one turn of the event loop travel together, straight to the node that leads once the
- * client knows it; any node takes them there if need be.
+ * Implements the client library. Requests made in the same event-loop iteration are batched and sent directly to the
+ * key's primary or the Raft leader once the client knows it. Until then any node forwards them.
  *
- * Every request has one of three outcomes, and `DcacheError.outcome` keeps the last two apart:
+ * Every request has one of three outcomes, and `DcacheError.outcome` distinguishes the last two:
  * - done: the promise resolves;
- * - definitely not done: it rejects, `outcome` is 'not-done';
- * - unknown: it rejects, `outcome` is 'unknown'. A write may be done, or be done a moment later. Read the key to find out.
+ * - definitely not done: it rejects, and `outcome` is 'not-done';
+ * - unknown: it rejects, and `outcome` is 'unknown'. A write may have been applied, or may be applied a moment later.
+ *   Read the key to find out.
  */
 import { queueMicrotask } from '../system/real-timers.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
@@ -39,39 +40,41 @@ import { Requester } from './requester.js';
 import { type BytesKeys, keyOf, scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 import { Transaction } from './transaction.js';
 
-/** A value and its version, which grows with every change of the value and is never used twice for a key. */
+/** A value and its version. The version increases with every change of the value and is never reused for a key. */
 export interface Versioned<V> {
   readonly value: V;
   readonly version: number;
 }
 
 export interface SetResult<V> {
-  /** False when the condition did not hold; nothing has changed then. */
+  /** False if the condition did not hold, in which case nothing was changed. */
   readonly applied: boolean;
-  /** Version of the value that the key has now, 0 when it does not exist. */
+  /** The key's current version, or 0 if it does not exist. */
   readonly version: number;
-  /** The value before; undefined when there was none or it was not asked for. */
+  /** The previous value, or undefined if there was none or it was not requested. */
   readonly old: V | undefined;
 }
 
 export interface KeyState {
   readonly version: number;
   readonly valueBytes: number;
-  /** Time left in ms, null when the key lives for ever. */
+  /** The remaining TTL in ms, or null if the key does not expire. */
   readonly ttlMs: number | null;
-  /** When it ends, in ms since 1970; null when it lives for ever. */
+  /** The expiry time in ms since the Unix epoch, or null if the key does not expire. */
   readonly endsAtMs: number | null;
 }
 
 type ComputedOptions = Pick<SetOptions, 'ttlMs' | 'timeoutMs' | 'signal'>;
 
 /**
- * @typeParam V type of the values, which follows from the codec: `new DcacheClient()` keeps strings,
- * `new DcacheClient({ codec: jsonCodec })` what JSON can say, `new DcacheClient({ codec: bufferCodec })` bytes.
- * @typeParam Json follows from V; it lets clients of `jsonCodec` take and give values of your own types.
+ * A client for a dcache cluster.
  *
- * All methods reject with a DcacheError. INVALID_ARGUMENT, KEY_TOO_LARGE and VALUE_TOO_LARGE mean that the arguments are
- * wrong and nothing was sent. Reads are linearizable: they see every write that was done before they were called.
+ * All methods reject with a DcacheError. INVALID_ARGUMENT, KEY_TOO_LARGE and VALUE_TOO_LARGE mean that the arguments
+ * are invalid and nothing was sent. Reads are linearizable: they see every write that completed before they were
+ * called.
+ * @typeParam V The value type, which follows from the codec: `new DcacheClient()` stores strings, `new DcacheClient({
+ *   codec: jsonCodec })` JSON values, and `new DcacheClient({ codec: bufferCodec })` bytes.
+ * @typeParam Json Derived from V. It lets a client with `jsonCodec` accept and return values of your own types.
  */
 export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   private readonly requester: Requester;
@@ -81,7 +84,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   private readonly near: NearReads<V> | undefined;
   private readonly lossListeners = new Set<(loss: LossEvent) => void>();
 
-  /** Connects with the first request. Throws CONFIG_INVALID. */
+  /** Creates a client, which connects on its first request. Throws CONFIG_INVALID. */
   constructor(options: DcacheClientOptions<V> = {}) {
     const checked = checkClientOptions(options);
     this.channels = new ClientChannels(checked.endpoints, checked.dialer, checked.timeoutMs);
@@ -111,15 +114,16 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     };
   }
 
-  /** What the near cache has done, and holds; undefined without one. */
+  /** Returns the near cache's counters and current size, or undefined if there is no near cache. */
   nearStatistics(): NearStatistics | undefined {
     return this.near?.cache.statistics;
   }
 
   /**
-   * Calls `listener` when the cluster has lost data: a loss was declared after more nodes than the code can bear had lost what they held, or all
-   * nodes were started anew, or went back to what their disks had. From then on keys may be missing that were never deleted, or be older. Told while the client is connected, that is
-   * from its first request on; a loss from before is not.
+   * Calls `listener` when the cluster has lost data: a loss was declared after more nodes lost their data than the
+   * erasure code tolerates, or all nodes restarted empty, or they rolled back to the state on their disks. Afterwards,
+   * keys that were never deleted may be missing or have older values. Losses are reported only while the client is
+   * connected, that is, from its first request on.
    */
   on(event: 'loss', listener: (loss: LossEvent) => void): this {
     checkEvent(event);
@@ -127,7 +131,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return this;
   }
 
-  /** Takes a listener away. */
+  /** Removes a listener. */
   off(event: 'loss', listener: (loss: LossEvent) => void): this {
     checkEvent(event);
     this.lossListeners.delete(listener);
@@ -135,8 +139,9 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * The value of a key, undefined when it does not exist.
-   * @typeParam T with `jsonCodec`, here and below: what the value is believed to be, as with JSON.parse. `get<User>(key)`
+   * Returns the value of a key, or undefined if it does not exist.
+   * @typeParam T With `jsonCodec`, here and below: the assumed type of the value, unchecked as with JSON.parse.
+   *   Example: `get<User>(key)`.
    */
   get<T = V>(key: Key & Json, options?: CallOptions): Promise<T | undefined>;
   get(key: Key, options?: CallOptions): Promise<V | undefined>;
@@ -146,7 +151,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return value === null ? undefined : this.decode(value);
   }
 
-  /** The value of a key with its version, for a later `ifVersion`; undefined when it does not exist. */
+  /** Returns the value of a key with its version, for a later `ifVersion`, or undefined if it does not exist. */
   getWithVersion<T = V>(key: Key & Json, options?: CallOptions): Promise<Versioned<T> | undefined>;
   getWithVersion(key: Key, options?: CallOptions): Promise<Versioned<V> | undefined>;
   async getWithVersion(key: Key, options?: CallOptions): Promise<Versioned<V> | undefined> {
@@ -155,7 +160,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return value === null ? undefined : { value: this.decode(value), version };
   }
 
-  /** Stores a value. A condition that does not hold is no error: `applied` says so. */
+  /** Stores a value. A condition that does not hold is not an error; `applied` reports it. */
   async set<T = V>(key: Key, value: V | Typed<Json, T>, options: SetOptions = {}): Promise<SetResult<V>> {
     checkCallOptions('set', options);
     const { applied, version, old } = await this.requester.execute(
@@ -172,14 +177,17 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return { applied, version, old: old === null ? undefined : this.decode(old) };
   }
 
-  /** Whether a value was removed. */
+  /** Deletes a key and returns whether a value was removed. */
   async delete(key: Key, options: DeleteOptions = {}): Promise<boolean> {
     checkCallOptions('delete', options);
     const condition = conditionOf(options);
     return (await this.requester.execute({ type: 'delete', key: encodeKey(key), condition }, options)).deleted;
   }
 
-  /** Deletes a key. @returns the value that it had, undefined when it did not exist: of several callers one gets it. */
+  /**
+   * Deletes a key. Of several concurrent callers, only one gets the value.
+   * @returns The key's value, or undefined if it did not exist.
+   */
   getAndDelete<T = V>(key: Key & Json, options?: CallOptions): Promise<T | undefined>;
   getAndDelete(key: Key, options?: CallOptions): Promise<V | undefined>;
   async getAndDelete(key: Key, options?: CallOptions): Promise<V | undefined> {
@@ -188,7 +196,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return old === null || old === undefined ? undefined : this.decode(old);
   }
 
-  /** The value of a key, which lives on for so long from now: what sessions do with each request. @param ttlMs as for `expire` */
+  /**
+   * Returns the value of a key and resets its TTL, as a session store does on each request.
+   * @param ttlMs The new TTL, as for `expire`.
+   */
   getAndExpire<T = V>(key: Key & Json, ttlMs: number, options?: CallOptions): Promise<T | undefined>;
   getAndExpire(key: Key, ttlMs: number, options?: CallOptions): Promise<V | undefined>;
   async getAndExpire(key: Key, ttlMs: number, options?: CallOptions): Promise<V | undefined> {
@@ -199,8 +210,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * A part of a value, both ends included; negative places count from its end, -1 is the last byte. Undefined when the key does not exist.
-   * Bytes, whatever the codec.
+   * Returns an inclusive byte range of a value, or undefined if the key does not exist. Negative offsets count from the
+   * end, where -1 is the last byte. The result is bytes regardless of the codec.
    */
   async getRange(key: Key, first: number, last: number, options?: CallOptions): Promise<Buffer | undefined> {
     const request = { type: 'get', key: encodeKey(key), range: { first, last } } as const;
@@ -209,8 +220,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * Writes over a part of a value, from the byte at `offset` on; bytes that are missing before it become 0. A missing key counts as empty.
-   * @param value text, which is written as UTF-8, or bytes. @returns length of the value now, in bytes.
+   * Overwrites part of a value, starting at byte `offset`. Any gap before it is filled with zero bytes. A missing key
+   * counts as empty.
+   * @param value Text, which is written as UTF-8, or bytes.
+   * @returns The new length of the value in bytes.
    */
   async setRange(key: Key, offset: number, value: string | Uint8Array, options?: CallOptions): Promise<number> {
     const bytes = typeof value === 'string' ? stringCodec.encode(value) : bufferCodec.encode(Buffer.from(value));
@@ -222,7 +235,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return (await this.inspect(key, options)) !== undefined;
   }
 
-  /** What there is to know about a key without its value, undefined when it does not exist. */
+  /** Returns a key's metadata without its value, or undefined if it does not exist. */
   async inspect(key: Key, options?: CallOptions): Promise<KeyState | undefined> {
     const reply = await this.requester.execute({ type: 'inspect', key: encodeKey(key) }, options);
     if (!reply.found) return undefined;
@@ -230,15 +243,15 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return { version, valueBytes, ttlMs, endsAtMs };
   }
 
-  /** Time that a key has left in ms, null when it lives for ever, undefined when it does not exist. */
+  /** Returns a key's remaining TTL in ms, null if it does not expire, or undefined if it does not exist. */
   async ttl(key: Key, options?: CallOptions): Promise<number | null | undefined> {
     return (await this.inspect(key, options))?.ttlMs;
   }
 
   /**
-   * Gives a key a time to live from now on.
-   * @param ttlMs a whole number of ms, from 1 to about 100 years. To remove a key now, delete it.
-   * @returns whether the key was there, and the condition held.
+   * Sets a key's TTL, counted from now.
+   * @param ttlMs An integer number of ms, from 1 to about 100 years. To remove a key immediately, delete it.
+   * @returns Whether the key existed and the condition held.
    */
   async expire(key: Key, ttlMs: number, options: ExpireOptions = {}): Promise<boolean> {
     checkCallOptions('expire', options);
@@ -249,7 +262,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return applied || changed;
   }
 
-  /** As `expire`, with the time at which the key is to end: a Date, or ms since 1970. One that is over ends it at once. */
+  /**
+   * Works like `expire`, with an absolute expiry time: a Date or ms since the Unix epoch. A time in the past expires
+   * the key immediately.
+   */
   async expireAt(key: Key, time: Date | number, options: ExpireOptions = {}): Promise<boolean> {
     checkCallOptions('expire', options);
     const lifetime = { type: 'until', atMs: timeOf(time) } as const;
@@ -258,39 +274,44 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return (await this.requester.execute(request, options)).applied;
   }
 
-  /** Lets a key live for ever. @returns whether it was there and had a time to live. */
+  /**
+   * Removes a key's TTL.
+   * @returns Whether the key existed and had a TTL.
+   */
   async persist(key: Key, options?: CallOptions): Promise<boolean> {
     const lifetime = { type: 'forever' } as const;
     return (await this.requester.execute({ type: 'expire', key: encodeKey(key), lifetime }, options)).changed;
   }
 
   /**
-   * Adds to a decimal 64-bit signed integer; a missing key counts as 0. The value is kept as decimal text, whatever the codec.
-   * Rejects with INVALID_ARGUMENT, and changes nothing, when the value is no such integer or the sum does not fit.
-   * @param by a bigint, or a whole number that is exact (Number.isSafeInteger).
+   * Adds to a signed 64-bit decimal integer; a missing key counts as 0. The value is stored as decimal text regardless
+   * of the codec. Rejects with INVALID_ARGUMENT, and changes nothing, if the value is not such an integer or the sum
+   * overflows.
+   * @param by A bigint or a safe integer (Number.isSafeInteger).
    */
   async increment(key: Key, by: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
     const request = { type: 'increment', key: encodeKey(key), delta: wholeBigInt(by) } as const;
     return (await this.requester.execute(request, options)).value;
   }
 
-  /** `increment` the other way. */
+  /** Works like `increment`, but subtracts. */
   async decrement(key: Key, by: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
     return this.increment(key, -wholeBigInt(by), options);
   }
 
   /**
-   * Adds to a decimal number, exactly to 17 places; a missing key counts as 0. The value is kept as decimal text, whatever the codec.
-   * Rejects as `increment` does.
-   * @param by a number, or text for what a number is not exact for. @returns the sum as text.
+   * Adds to a decimal number, exactly to 17 decimal places; a missing key counts as 0. The value is stored as decimal
+   * text regardless of the codec. Rejects like `increment`.
+   * @param by A number, or a string for values that a number cannot represent exactly.
+   * @returns The sum as a string.
    */
   async add(key: Key, by: number | string, options?: CallOptions): Promise<string> {
     return (await this.requester.execute({ type: 'add', key: encodeKey(key), delta: String(by) }, options)).value;
   }
 
   /**
-   * Several operations that happen at once, or not at all: nobody sees a part of them, whatever fails. For keys of one slot, which keys with the
-   * same part in braces are.
+   * Starts a transaction, whose operations are applied atomically: no client sees a partial result, whatever fails. All
+   * keys must be in the same hash slot, as keys with the same hash tag in braces are.
    *
    *   const [left] = (await client.transaction().increment('{shop}stock', -1).append('{shop}log', 'sold').execute()) ?? [];
    */
@@ -304,10 +325,10 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * Adds bytes at the end of a value; a missing key counts as empty.
-   * @param value the encoded bytes are added, so that the codec has to make sense of the two behind one another, as strings and
-   * Buffers do and JSON does not.
-   * @returns length of the value now, in bytes.
+   * Appends bytes to a value; a missing key counts as empty.
+   * @param value Its encoded bytes are appended, so the codec must be able to decode the concatenation. That holds for
+   *   strings and Buffers, but not for JSON.
+   * @returns The new length of the value in bytes.
    */
   async append(key: Key, value: V, options?: CallOptions): Promise<number> {
     const request = { type: 'append', key: encodeKey(key), value: this.encode(value) } as const;
@@ -315,8 +336,8 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * The values of keys, in their order, undefined where there is none. Each key is read for itself. `timeoutMs` is for all of them; left out, the
-   * call takes as long as it has to while keys are answered.
+   * Returns the values of the keys in order, with undefined for missing keys. Each key is read independently.
+   * `timeoutMs` covers the whole call; without it, the call continues as long as replies keep arriving.
    */
   mget<T = V>(keys: Iterable<Key & Json>, options?: CallOptions): Promise<(T | undefined)[]>;
   mget(keys: Iterable<Key>, options?: CallOptions): Promise<(V | undefined)[]>;
@@ -326,9 +347,11 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * Sets keys, each atomically and for itself: others can see some of them set and some not yet.
-   * Rejects with a DcacheBatchError that says which failed; the others are set then. `timeoutMs` as for `mget`.
-   * @param entries pairs, such as a Map. @returns versions, in the order of the entries.
+   * Sets several keys. Each write is atomic, but the call as a whole is not: other clients can see some keys set before
+   * others. Rejects with a DcacheBatchError that lists the failed keys; the rest are set. `timeoutMs` works as for
+   * `mget`.
+   * @param entries Key-value pairs, such as a Map.
+   * @returns The versions, in the order of the entries.
    */
   async mset<T = V>(
     entries: Iterable<readonly [Key, V | Typed<Json, T>]>,
@@ -341,15 +364,19 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     return results.map(({ version }) => version);
   }
 
-  /** Deletes keys, each for itself. @returns for each whether it was there. Rejects as `mset` does. */
+  /**
+   * Deletes several keys, each independently. Rejects like `mset`.
+   * @returns For each key, whether it existed.
+   */
   async mdel(keys: Iterable<Key>, options?: CallOptions): Promise<boolean[]> {
     const time = new CallTime(options, this.requester.timeoutMs);
     return forEachKey(listOf('keys', keys), (key) => time.run((rest) => this.delete(key, rest)));
   }
 
   /**
-   * Keys of a prefix with their values, in no order that you may rely on. A key that is there all the time comes at least once,
-   * one that is set or deleted meanwhile may come or not; each value is one that the key had meanwhile.
+   * Iterates over the keys with a prefix and their values, in unspecified order. A key that exists throughout the scan
+   * is returned at least once; one that is set or deleted meanwhile may or may not be. Each value is one that the key
+   * had during the scan.
    */
   scan(options: ScanOptions & BytesKeys): AsyncIterableIterator<ScanItem<Buffer, V>>;
   scan(options?: ScanOptions): AsyncIterableIterator<ScanItem<string, V>>;
@@ -360,32 +387,37 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     }
   }
 
-  /** Keys of a prefix; otherwise as `scan`. */
+  /** Iterates over the keys with a prefix, with the same guarantees as `scan`. */
   keys(options: ScanOptions & BytesKeys): AsyncIterableIterator<Buffer>;
   keys(options?: ScanOptions): AsyncIterableIterator<string>;
   async *keys(options: ScanOptions & Partial<BytesKeys> = {}): AsyncIterableIterator<string | Buffer> {
     for await (const entry of scanEntries(this.requester, options, false)) yield keyOf(entry, options);
   }
 
-  /** How many keys there are. */
+  /** Returns the number of keys. */
   async count(options?: CallOptions): Promise<number> {
     return (await this.requester.execute({ type: 'count' }, options)).keys;
   }
 
-  /** Removes every key of the whole cache. @returns how many there were. */
+  /**
+   * Removes every key in the whole cache.
+   * @returns The number of keys removed.
+   */
   async flush(options?: CallOptions): Promise<number> {
     return (await this.requester.execute({ type: 'flush' }, options)).removed;
   }
 
   /**
-   * The value of a key or, when it does not exist, what `produce` makes, which is stored. Callers of one client that miss the same
-   * key at the same time share one `produce`, and each gets an object of his own. Of several clients the first to store wins, and all get its value.
-   * Rejects with what `produce` throws; nothing is stored then.
+   * Returns the value of a key. If it does not exist, calls `produce`, and stores and returns the result. Concurrent
+   * callers on one client that miss the same key share one `produce` call, and each gets its own object. Among several
+   * clients, the first to store wins and all get its value. Rejects with whatever `produce` throws, in which case
+   * nothing is stored.
    *
-   * While the cache cannot be asked, and when it does not take the value, callers get what `produce` has made. A value is not stored when
-   * anybody has written to the key since `produce` began, since it may be made of what there was before.
-   * @param options `timeoutMs` is for each request, and for waiting for a `produce` that another caller has begun: DEADLINE_EXCEEDED then. Without it a
-   * caller who has waited for the client's `timeoutMs` calls his own `produce`, too.
+   * If the cache is unavailable or refuses the value, callers still get the result of `produce`. The value is not
+   * stored if the key has been written since `produce` began, because it may be based on stale data.
+   * @param options `timeoutMs` applies to each request, and to waiting for another caller's `produce`, which then fails
+   *   with DEADLINE_EXCEEDED. Without it, a caller that has waited for the client's `timeoutMs` also calls its own
+   *   `produce`.
    */
   getOrSet(key: Key, produce: () => V | Promise<V>, options?: ComputedOptions): Promise<V>;
   getOrSet<T>(key: Key, produce: () => Typed<Json, T> | Promise<Typed<Json, T>>, options?: ComputedOptions): Promise<T>;
@@ -408,17 +440,20 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
   }
 
   /**
-   * Tells all who listen to a channel, at whichever node, by this library or by Redis' clients. @returns how many they are. Nothing is kept. Wait for the
-   * writes that it tells of first.
+   * Publishes a value to all subscribers of a channel on any node, whether they use this library or a Redis client.
+   * Messages are not stored. Await any writes that the message announces before publishing it.
+   * @returns The number of subscribers.
    */
   async publish<T = V>(channel: Key, value: V | Typed<Json, T>): Promise<number> {
     return this.channels.publish(encodeKey(channel), this.encode(value as V));
   }
 
   /**
-   * Calls `listener` with each value that is published on a channel, or with `{ pattern: 'news:*' }` on all channels whose names fit.
-   * @param onMissed called when something may have been missed since the connection was lost for a moment, or could not be read
-   * @returns when it listens, what ends that
+   * Calls `listener` with each value published on a channel, or, with `{ pattern: 'news:*' }`, on all matching
+   * channels.
+   * @param onMissed Called if messages may have been missed during a brief disconnect, or a message could not be
+   *   decoded.
+   * @returns An unsubscribe function, once the subscription is active.
    */
   async subscribe<T = V>(
     channel: Key | { readonly pattern: Key },
@@ -430,7 +465,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     );
   }
 
-  /** Accepts nothing more, waits for what is under way (no longer than its deadlines), and disconnects. Idempotent. */
+  /** Stops accepting requests, waits for those in flight until their deadlines at most, and disconnects. Idempotent. */
   close(): Promise<void> {
     this.channels.close();
     this.near?.cache.close();
@@ -468,13 +503,13 @@ function withVersion<V>(value: V | undefined, version: number): Versioned<V> | u
   return value === undefined ? undefined : { value, version };
 }
 
-/** From JavaScript anything may come. */
+/** Validates the event name, since JavaScript callers can pass anything. */
 function checkEvent(event: string): void {
   if (event !== 'loss')
     throw new DcacheError('INVALID_ARGUMENT', `there is no event "${event}"; the only event is "loss"`);
 }
 
-/** A string is an iterable too, of its letters, which nobody means. */
+/** Converts an iterable to an array. A string is rejected, since iterating over its characters is never intended. */
 function listOf<T>(what: string, items: Iterable<T>): T[] {
   if (typeof items === 'object' && items !== null && Symbol.iterator in items) return [...items];
   throw new DcacheError(

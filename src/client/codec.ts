@@ -1,27 +1,27 @@
-/** How values become bytes and bytes values. A codec is chosen once, for all values of a client. */
+/** Converts values to and from bytes. A client uses one codec for all its values. */
 import { DcacheError } from '../base/errors.js';
 import type { JsonMembers, JsonValue } from './json-types.js';
 
 /**
- * Must be pure: the same value gives the same bytes. What either function throws reaches the caller as a DcacheError, with
+ * A codec must be pure: the same value always gives the same bytes. Exceptions reach the caller as a DcacheError, with
  * INVALID_ARGUMENT from `encode` (nothing was sent) and VALUE_UNREADABLE from `decode`.
  */
 export interface Codec<V> {
-  /** The bytes are handed over: nobody may write to them until the request is answered. */
+  /** Encodes a value. The bytes are handed over and must not be modified until the request completes. */
   encode(value: V): Uint8Array;
-  /** `bytes` belongs to the callee. */
+  /** Decodes a value. The callee owns `bytes`. */
   decode(bytes: Uint8Array): V;
 }
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Text as UTF-8. Bytes that are no UTF-8, and strings with half a surrogate pair, are refused rather than mended. */
+/** Encodes text as UTF-8. Invalid UTF-8 and strings with a lone surrogate are rejected rather than repaired. */
 export const stringCodec: Codec<string> = {
   encode: (value) => encodeText('the value', value),
   decode: (bytes) => decodeText('the value', bytes),
 };
 
-/** Bytes as they are, not copied on the way in or out. */
+/** Passes bytes through unchanged, without copying in either direction. */
 export const bufferCodec: Codec<Buffer> = {
   encode(value) {
     if (value instanceof Uint8Array) return value;
@@ -30,29 +30,32 @@ export const bufferCodec: Codec<Buffer> = {
   decode: (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength),
 };
 
-/** Those whose values never lie in the bytes that they were made of. */
+/** The codecs whose decoded values never reference the input bytes. */
 const INDEPENDENT = new WeakSet<object>([stringCodec]);
 
-/** A value takes up at least this part of the memory that is kept for it, or is copied. */
+/** A value must occupy at least this fraction of the buffer that it keeps alive, or it is copied. */
 const LEAST_SHARE = 1 / 2;
 
 /**
- * What `codec` makes of bytes of a reply. Those may lie among a megabyte of others, which a value that is made of them in place, as Buffers are,
- * would keep alive for as long as it is kept itself: it gets memory of its own then.
+ * Decodes the bytes of a reply with `codec`. They may be a slice of a megabyte-sized buffer, which a value that
+ * references them, such as a Buffer, would keep alive. In that case they are copied first.
  */
 export function decodeReply<V>(codec: Codec<V>, bytes: Uint8Array): V {
   if (INDEPENDENT.has(codec) || bytes.length >= bytes.buffer.byteLength * LEAST_SHARE) return codec.decode(bytes);
   return codec.decode(copyOf(bytes));
 }
 
-/** In memory of its own, and not in that which Node shares between small Buffers. */
+/** Copies bytes into their own allocation, outside the pool that Node shares between small Buffers. */
 export function copyOf(bytes: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
-/** JSON text. What JSON has no word for (undefined, functions, BigInt) is refused at the top, as JSON.stringify does below. */
+/**
+ * Encodes values as JSON text. Top-level values that JSON cannot represent (undefined, functions, BigInt) are rejected;
+ * nested ones are left to JSON.stringify.
+ */
 export const jsonCodec: Codec<JsonValue> = {
   encode(value) {
     const text: unknown = JSON.stringify(value);
@@ -65,9 +68,9 @@ export const jsonCodec: Codec<JsonValue> = {
 INDEPENDENT.add(jsonCodec);
 
 /**
- * JSON text of values of one type, or of a union of types: `jsonCodecOf<User | Report>()`.
- * @param read turns parsed JSON into the type, and throws when it is something else. What was stored by another version of
- * a program, or by another program, is recognised here and not three calls later. Left out, it is believed to be of the type.
+ * Creates a JSON codec for one type or a union of types: `jsonCodecOf<User | Report>()`.
+ * @param read Converts parsed JSON to the type and throws if it does not match, so that data stored by another
+ *   application or another version is detected immediately. If omitted, the value is assumed to have the type.
  */
 export function jsonCodecOf<V extends JsonValue>(read: (json: JsonValue) => V): Codec<V>;
 export function jsonCodecOf<V extends JsonMembers<V>>(read?: (json: JsonValue) => V): Codec<V>;
@@ -80,7 +83,7 @@ export function jsonCodecOf<V>(read = (json: JsonValue) => json as V): Codec<V> 
   return codec;
 }
 
-/** The UTF-8 bytes of a string. Throws INVALID_ARGUMENT for anything else, `what` being its name in the message. */
+/** Returns the UTF-8 bytes of a string. Throws INVALID_ARGUMENT, naming `what`, for anything else. */
 export function encodeText(what: string, text: unknown): Buffer {
   if (typeof text !== 'string') {
     throw new DcacheError('INVALID_ARGUMENT', `${what} is ${kindOf(text)}; it must be a string`);
@@ -91,7 +94,7 @@ export function encodeText(what: string, text: unknown): Buffer {
   return Buffer.from(text);
 }
 
-/** Throws INVALID_ARGUMENT when `bytes` is no UTF-8. */
+/** Decodes UTF-8. Throws INVALID_ARGUMENT if `bytes` is not valid UTF-8. */
 export function decodeText(what: string, bytes: Uint8Array): string {
   try {
     return UTF8.decode(bytes);
@@ -100,7 +103,7 @@ export function decodeText(what: string, bytes: Uint8Array): string {
   }
 }
 
-/** "a number", "null", for messages about wrong types. */
+/** Describes a value's type for error messages, such as "a number" or "null". */
 export function kindOf(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (Array.isArray(value)) return 'an array';

@@ -1,13 +1,16 @@
 /**
- * Which node a client sends a request to. One way to a node, so that requests of one turn travel together.
+ * Chooses the node to which a client sends each request. There is one `NodeClient` per node, so that requests of the
+ * same event-loop iteration are batched.
  *
- * raft mode: all requests go to one node, the leader as soon as it is known, since writes take the shortest way there and
- * reads are confirmed there; else the first node that answers. ecc mode: a request about a key goes straight to the primary of
- * its slot. Whatever has no primary that is known and answers, or none that is connected yet, goes to the node in use, which forwards it.
+ * In raft mode all requests go to one node: the leader once it is known, since writes have the shortest path there and
+ * reads are confirmed there, and otherwise the first node that responds. In ecc mode a request for a key goes directly
+ * to the primary of its slot. If that primary is unknown, unresponsive or not yet connected, the request goes to the
+ * home node, which forwards it.
  *
- * Nodes say in their sessions who leads what. A node that failed is not gone back to for SUSPICION_MS on anybody's word: the
- * others may not have noticed yet. Each further failure doubles that, since an address may be of use among the nodes only. Requests
- * never wait for a node to which another one points: they change over when it is connected.
+ * Nodes report the topology in their sessions. The client avoids a failed node for SUSPICION_MS even if other nodes
+ * point to it, since they may not have noticed the failure yet. Each further failure doubles that time, because an
+ * address may be reachable only between nodes. Requests never wait for a node that another node points to: they switch
+ * over once it is connected.
  */
 import { FirstCluster } from '../grpc/cluster-bond.js';
 import { nowMs, setTimeout } from '../system/real-timers.js';
@@ -24,31 +27,31 @@ const LONGEST_SUSPICION_MS = 60_000;
 const RETIRE_POLL_MS = 250;
 
 export class Connections {
-  /** Given by the caller, tried first; never forgotten. */
+  /** The addresses given by the caller. They are tried first and never forgotten. */
   private readonly seeds: readonly string[];
-  /** The seeds, then what nodes have told. No address twice. */
+  /** The seeds, followed by the addresses learned from nodes, without duplicates. */
   private addresses: readonly string[];
-  /** The node in use for what has no better one. One of `addresses`, or the leader. */
+  /** The default node for requests that have no better target. It is one of `addresses` or the leader. */
   private home: string;
-  /** Connections that requests are sent on, by address. */
+  /** The connections that requests are sent on, by address. */
   private readonly sessions = new Map<string, NodeClient>();
-  /** Connections that only answers are waited for on. */
+  /** The connections that only wait for outstanding replies. */
   private readonly retired = new Set<NodeClient>();
-  /** Those that are being connected to, while requests for them go another way. */
+  /** The connections being established. Their requests take another route meanwhile. */
   private readonly preparing = new Set<NodeClient>();
   private readonly dialer: Dialer;
   private readonly bond = new FirstCluster();
   private readonly slots = new SlotTable();
-  /** When a node failed last, and how often without an answer in between. */
+  /** The time of each node's last failure and its number of consecutive failures. */
   private readonly failures = new Map<string, { readonly atMs: number; readonly count: number }>();
-  /** As the node in use has it. */
+  /** The leader according to the node in use. */
   private leader = '';
   private readonly losses = new LossWatch();
   private readonly onLoss: (loss: LossEvent) => void;
 
   /**
-   * @param seeds at least one host:port of a client port; tried in this order. Nothing is connected yet.
-   * @param onLoss told of losses of data, once each.
+   * @param seeds The host:port of at least one client port, tried in this order. The constructor does not connect.
+   * @param onLoss Called once for each data loss.
    */
   constructor(seeds: readonly string[], dialer: Dialer, onLoss: (loss: LossEvent) => void = () => undefined) {
     this.dialer = dialer;
@@ -58,22 +61,22 @@ export class Connections {
     this.home = seeds[0] ?? '';
   }
 
-  /** Nodes that could be asked. */
+  /** The number of known node addresses. */
   get count(): number {
     return this.addresses.length;
   }
 
-  /** Empty until a node has said it. */
+  /** The cluster id, which is empty until a node has reported it. */
   get clusterId(): string {
     return this.bond.id;
   }
 
-  /** Undefined in raft mode, and while it is not known. */
+  /** Returns the address of a key's primary, or undefined in raft mode or while it is unknown. */
   primaryOf(key: Uint8Array): string | undefined {
     return this.slots.primaryFor({ type: 'get', key });
   }
 
-  /** The session to send a request on. */
+  /** Returns the session on which to send a request. */
   sessionFor(request: KvRequest): NodeClient {
     const primary = this.slots.primaryFor(request);
     const home = this.sessionTo(this.home);
@@ -85,7 +88,9 @@ export class Connections {
     return home;
   }
 
-  /** `failed` does not answer: from now on other nodes are used. What is under way on it ends by itself. */
+  /**
+   * Switches to other nodes because `failed` does not respond. Requests in flight on it complete or fail on their own.
+   */
   moveOn(failed: NodeClient): void {
     const { address } = failed;
     this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
@@ -94,17 +99,20 @@ export class Connections {
     if (this.home === address) this.home = this.nextAfter(address);
   }
 
-  /** The node of that session is not the primary that it was taken for. It is not at fault; its slots are asked about elsewhere. */
+  /**
+   * Handles a node that turned out not to be the expected primary. The node is not at fault, but requests for its slots
+   * go elsewhere.
+   */
   onWrongNode(session: NodeClient): void {
     this.slots.forget(session.address);
   }
 
-  /** Closes all connections. Requests under way fail. */
+  /** Closes all connections. Requests in flight fail. */
   close(): void {
     for (const session of [...this.sessions.values(), ...this.retired]) session.close();
   }
 
-  /** Never rejects. */
+  /** Connects the session in the background. Never rejects. */
   private async prepare(session: NodeClient): Promise<void> {
     if (this.preparing.has(session)) return;
     this.preparing.add(session);
@@ -139,7 +147,7 @@ export class Connections {
     if (loss !== undefined) this.onLoss(loss);
   }
 
-  /** Only the node in use is believed: another one may be behind. */
+  /** Only the node in use is trusted about the leader, because another node may be out of date. */
   private followLeader(leader: string, usable: readonly string[]): void {
     this.leader = leader;
     if (leader === '' || leader === this.home || !usable.includes(leader) || this.isSuspect(leader)) return;
@@ -173,7 +181,7 @@ export class Connections {
     }
   }
 
-  /** What is under way there may still be answered. */
+  /** Closes the session once it is idle, because its requests in flight may still be answered. */
   private retire(session: NodeClient): void {
     this.sessions.delete(session.address);
     this.retired.add(session);
@@ -189,15 +197,18 @@ export class Connections {
   }
 }
 
-/** Who leads which slots of a cluster of ecc mode, as far as its nodes have told. Empty in raft mode. */
+/** Maps the slots of an ecc-mode cluster to their primaries, as reported by its nodes. Empty in raft mode. */
 export class SlotTable {
   private k = 0;
-  /** Client address of the primary of each partition, k for each group; empty while it is not known. */
+  /** The client address of each partition's primary, k per group; empty while unknown. */
   private primaries: string[] = [];
-  /** Index of the map that says so. */
+  /** The index of the map that `primaries` comes from. */
   private mapIndex = 0;
 
-  /** Undefined when no address is known, or when the request is not about one key: then any node is as good as another. */
+  /**
+   * Returns the primary's address, or undefined if it is unknown or the request has no single key, in which case any
+   * node will do.
+   */
   primaryFor(request: KvRequest): string | undefined {
     if (this.k === 0 || !('key' in request)) return undefined;
     const { group, position } = partitionOfSlot(slotOf(request.key), this.primaries.length / this.k, this.k);
@@ -205,7 +216,10 @@ export class SlotTable {
     return primary === '' ? undefined : primary;
   }
 
-  /** Takes the word of a node unless a newer one is known. @returns whether it was taken. */
+  /**
+   * Adopts a node's topology unless a newer one is known.
+   * @returns Whether it was adopted.
+   */
   learn({ k, primaries, mapIndex }: Topology): boolean {
     if (k === 0 || primaries.length % k !== 0 || mapIndex < this.mapIndex) return false;
     this.k = k;
@@ -214,7 +228,7 @@ export class SlotTable {
     return true;
   }
 
-  /** Nothing is known any more of the slots of that node. The next word about them is taken, whatever map it goes by. */
+  /** Forgets the slots of that node. The next topology is accepted whatever its map index. */
   forget(address: string): void {
     this.primaries = this.primaries.map((known) => (known === address ? '' : known));
     this.mapIndex = 0;

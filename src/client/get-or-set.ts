@@ -1,13 +1,14 @@
 /**
- * Values that are computed when the cache does not have them. Callers of one client that miss the same key at the same time share one computation, and
- * each gets an object of his own.
+ * Computes values on a cache miss. Concurrent callers on one client that miss the same key share one computation, and
+ * each gets its own object.
  *
- * The cache is a help here, not a condition: while it cannot be asked, or does not take a value, callers get what was computed. And a computation is a
- * program's own, which may take long or never end: its caller waits for it, the others for no longer than their time, and then the key is free.
+ * The cache is optional here: if it is unavailable or refuses a value, callers get the computed value. A computation is
+ * application code that may be slow or never finish. Its own caller waits for it; other callers wait only until their
+ * timeout, after which the key is free for a new computation.
  *
- * What a key was invalidated for is not put back: when somebody writes to the key while its value is being computed, that value may be made of
- * what there was before. It is returned to those who asked before the write, and not stored. The cluster knows of the writes of all clients
- * (store/kv-decisions.ts); those of this one also part the callers before from those after.
+ * An invalidated value is never written back. If the key is written while its value is being computed, the value may be
+ * based on stale data, so it is returned to callers from before the write but not stored. The cluster tracks the writes
+ * of all clients (store/kv-decisions.ts). This client's own writes also separate earlier callers from later ones.
  */
 import { onAbort } from '../system/abort-listeners.js';
 import { abortError } from '../links/request-outcomes.js';
@@ -19,10 +20,10 @@ import { copyOf } from './codec.js';
 import { checkTimeout, type CallOptions } from './options.js';
 import type { ReplyTo, Requester } from './requester.js';
 
-/** Computations of one key that are remembered: those that their callers wait for alone. */
+/** The maximum number of computations tracked per key, including those that only their own caller still awaits. */
 const MOST_A_KEY = 8;
 
-/** A mistake of the program, or its wish: computing would hide it. */
+/** Errors caused by an application bug or a deliberate cancellation, which computing the value would hide. */
 const OF_THE_CALLER = new Set<ErrorCode>([
   'INVALID_ARGUMENT',
   'KEY_TOO_LARGE',
@@ -33,7 +34,7 @@ const OF_THE_CALLER = new Set<ErrorCode>([
 
 interface Coder<V> {
   readonly encode: (value: V) => Uint8Array;
-  /** `bytes` is handed over. */
+  /** Takes ownership of `bytes`. */
   readonly decode: (bytes: Uint8Array) => V;
 }
 
@@ -44,22 +45,22 @@ export interface Wanted<V> {
   readonly call: CallOptions;
 }
 
-/** What came of a computation. */
+/** The outcome of a computation. */
 type Made<V> = { readonly value: V } | { readonly error: unknown };
 
 interface Computation<V> {
-  /** Told when it is over, before the caller whose computation it is. */
+  /** The waiters, which are notified on completion before the caller that started the computation. */
   readonly waiting: Set<(made: Made<V>) => void>;
-  /** Somebody has waited for it in vain: the next caller does not. */
+  /** Set once a caller has timed out waiting for the computation. Later callers do not wait for it. */
   isGivenUp: boolean;
-  /** Whether the key has been written to since it began. */
+  /** Whether the key has been written since the computation started. */
   isOutdated: boolean;
 }
 
 export class GetOrSet<V> {
   private readonly requester: Requester;
   private readonly coder: Coder<V>;
-  /** By key, oldest first; the newest is the one to wait for. None that is outdated. */
+  /** The computations by key, oldest first, excluding outdated ones. Callers wait for the newest. */
   private readonly computations = new Map<string, Computation<V>[]>();
 
   constructor(requester: Requester, coder: Coder<V>) {
@@ -77,7 +78,10 @@ export class GetOrSet<V> {
     return mayWait ? this.waitFor(inProgress, wanted) : this.begin(wanted);
   }
 
-  /** This client is about to do `request`. One that only adds a value is none to a computation, which finds that value instead of storing its own. */
+  /**
+   * Notes that this client is about to send `request`. A set-if-absent does not invalidate a computation, which then
+   * finds that value instead of storing its own.
+   */
   onRequest(request: KvRequest): void {
     if (this.computations.size === 0 || !isWrite(request)) return;
     if (request.type === 'set' && request.condition.type === 'absent') return;
@@ -139,13 +143,13 @@ export class GetOrSet<V> {
     }
   }
 
-  /** What callers cannot change they may share. */
+  /** Returns a private copy of the value. Immutable values are shared. */
   private ownCopy(value: V, bytes: Uint8Array | undefined): V {
     if (typeof value !== 'object' || value === null) return value;
     return this.coder.decode(copyOf(bytes ?? this.coder.encode(value)));
   }
 
-  /** The value, with its bytes where they are at hand. */
+  /** Returns the value, with its encoded bytes if they are available. */
   private async find(
     { key, produce, lifetime, call }: Wanted<V>,
     computation: Computation<V>,
@@ -178,7 +182,7 @@ export class GetOrSet<V> {
     return { value: this.coder.decode(bytes), bytes };
   }
 
-  /** Undefined when the cache cannot answer, or will not do it. */
+  /** Returns undefined if the cache cannot answer or rejects the request. */
   private async ask<Request extends KvRequest>(
     request: Request,
     call: CallOptions,
@@ -193,8 +197,9 @@ export class GetOrSet<V> {
   }
 
   /**
-   * For a computation that somebody else began. When it has not ended in time the key is free for the next caller, and this one gets DEADLINE_EXCEEDED
-   * if he has said how long he has. If not, he computes for himself, and takes what comes first.
+   * Waits for a computation that another caller started. On timeout the key is freed for the next caller, and this
+   * caller gets DEADLINE_EXCEEDED if it specified a timeout. Otherwise it starts its own computation and takes
+   * whichever result comes first.
    */
   private waitFor(computation: Computation<V>, wanted: Wanted<V>): Promise<V> {
     const { key, call } = wanted;

@@ -1,4 +1,4 @@
-/** Hashes as the command line copies them. The library has no methods for them: they are for Redis' clients. */
+/** Lets the CLI copy hashes. The library has no methods for hashes, which are meant for Redis clients. */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { chunksOf, readInPages } from '../service/whole-collections.js';
@@ -9,15 +9,15 @@ import type { DcacheClient } from './client.js';
 import { copyOf } from './codec.js';
 import { scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 
-/** Of a collection, its value is empty. `of`: which kind; left out: a hash. */
+/** A scanned item. A collection has an empty value, and `of` gives its type, which defaults to a hash. */
 export type ItemOrHash = ScanItem<Buffer, Buffer> & { readonly fields?: readonly Field[]; readonly of?: Collection };
 
-/** The largest field, with its name, that a hash under this key can be given. */
+/** Returns the size of the largest field, including its name, that can be written to a hash with this key. */
 export function maxFieldBytes(key: Uint8Array): number {
   return LIMITS.maxTransactionBytes - 3 * key.length - 1024;
 }
 
-/** As `scan`, with hashes. */
+/** Works like `scan`, but includes hashes. */
 export async function* scanWithHashes(client: DcacheClient<Buffer>, options: ScanOptions): AsyncGenerator<ItemOrHash> {
   for await (const entry of scanEntries(client['requester'], options, true, true)) {
     const { key, value, version, ttlMs, isHash, of } = entry;
@@ -34,7 +34,10 @@ export async function* scanWithHashes(client: DcacheClient<Buffer>, options: Sca
   }
 }
 
-/** Gives a key these fields and no others, in their order. A large hash is there at once, but grows to its size; it ends from the first of them on. */
+/**
+ * Replaces a key with exactly these fields, in order. A large hash is visible immediately and then grows to its full
+ * size; its TTL runs from the first fields.
+ */
 export async function setHash(
   client: DcacheClient<Buffer>,
   key: Uint8Array,

@@ -1,13 +1,19 @@
-/** What the requests are about that have gone one way to a node and have no answer yet: enough to tell at once whether another one may go the other way. */
+/**
+ * Tracks the keys of the requests in flight on one path to a node, enough to decide quickly whether another request may
+ * take the other path.
+ */
 import { slotOf } from '../cluster/slots.js';
 import type { KvRequest } from '../store/requests.js';
 
-/** A power of two. Keys that share a place are taken for one, which keeps more in order than has to be. */
+/**
+ * The number of buckets, a power of two. Keys in the same bucket count as one key, which orders more requests than
+ * necessary.
+ */
 const PLACES = 2_048;
-/** Of requests that may be about any key, and of the sum over all. */
+/** The buckets for requests that may touch any key, and for the total over all buckets. */
 const [ANY, ALL] = [PLACES, PLACES + 1];
 
-/** What a request touches. */
+/** The bucket that a request touches, and whether it writes. */
 export interface Touch {
   readonly place: number;
   readonly isWrite: boolean;
@@ -18,17 +24,17 @@ export function slotBucketOf(request: KvRequest): number {
 }
 
 export class InFlightKeys {
-  /** By place. */
+  /** The number of requests in flight, by slot bucket. */
   private readonly requests = new Int32Array(ALL + 1);
   private readonly writes = new Int32Array(ALL + 1);
 
-  /** @param change 1 or -1 */
+  /** @param change 1 or -1. */
   count({ place, isWrite }: Touch, change: number): void {
     add(this.requests, place, change);
     if (isWrite) add(this.writes, place, change);
   }
 
-  /** Whether its order with one of them matters. */
+  /** Returns whether a request must stay ordered with one in flight. */
   meets({ place, isWrite }: Touch): boolean {
     const counts = isWrite ? this.requests : this.writes;
     return counts[place === ANY ? ALL : place] !== 0 || counts[ANY] !== 0;

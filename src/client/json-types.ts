@@ -1,4 +1,7 @@
-/** What JSON can say, as types: so that TypeScript takes values that come back as they were, and says why it refuses others. */
+/**
+ * Expresses JSON-representable values as types, so that TypeScript accepts values that survive a round trip and
+ * explains why it rejects others.
+ */
 
 export type JsonValue =
   | null
@@ -9,8 +12,9 @@ export type JsonValue =
   | { readonly [name: string]: JsonValue | undefined };
 
 /**
- * T where JSON can say it. TypeScript counts no interface as a JsonValue, since others could add members to it: here each member is looked at.
- * Where one cannot be said, the reason stands in its place, and so in the compiler's message.
+ * Resolves to T if T is representable in JSON. TypeScript never treats an interface as a JsonValue, because interfaces
+ * can be extended, so each member is checked here. An unrepresentable member is replaced by the reason, which then
+ * appears in the compiler's message.
  */
 export type AsJson<T> = unknown extends T
   ? JsonValue
@@ -30,14 +34,17 @@ export type AsJson<T> = unknown extends T
                 ? JsonMembers<T>
                 : never;
 
-/** As AsJson, but that T itself is no date or the like: what a type parameter can be held to. */
+/** Works like `AsJson`, but assumes that T itself is not a Date or similar, so it can constrain a type parameter. */
 export type JsonMembers<T> = { [Name in keyof T]: AsJson<T[Name]> | MaybeMissing<T, T[Name]> };
 
-/** A member that is undefined is left out of an object; in a list it would become null. */
+/** Allows undefined for object members, which are omitted, but not for array elements, which would become null. */
 type MaybeMissing<T, Member> = T extends readonly unknown[] ? never : Extract<Member, undefined>;
 
-/** Of a client whose values are of type V: unknown if they are whatever JSON can say, else never. */
+/** Resolves to unknown for a client whose value type V is any JSON value, and otherwise to never. */
 export type IfAnyJson<V> = [JsonValue, V] extends [V, JsonValue] ? unknown : never;
 
-/** What clients of `jsonCodec` take beside JsonValue: any T that JSON can say. Other clients, whose `Json` is never, take nothing by it. */
+/**
+ * The values that clients with `jsonCodec` accept besides JsonValue: any JSON-representable T. For other clients `Json`
+ * is never, so this adds nothing.
+ */
 export type Typed<Json, T> = Json & T & AsJson<T>;

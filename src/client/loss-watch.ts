@@ -1,20 +1,20 @@
 /**
- * Notices losses of data from what nodes tell of the cluster: a loss that was declared, or a cold start. What happened before the client knew the
- * cluster is none to it. Nodes may be behind each other; generations only grow.
+ * Detects data loss, either declared or from a cold start, in the topology that nodes report. Losses from before the
+ * client first saw the cluster are ignored. Nodes may lag behind each other, so generations only increase.
  */
 import type { Topology } from '../service/topology.js';
 
-/** Values of these groups are gone: of some keys after a declared loss, of all after a cold start. */
+/** Reports that these groups have lost values: some keys after a declared loss, and all after a cold start. */
 export interface LossEvent {
   readonly groups: readonly number[];
-  /** How many losses each of them has had, in the order of `groups`. */
+  /** The number of losses of each group so far, in the order of `groups`. */
   readonly lossGenerations: readonly number[];
 }
 
 export class LossWatch {
   private known: readonly number[] = [];
 
-  /** The losses that nobody has told this client of before. */
+  /** Returns the losses that this client has not seen before. */
   learn({ lossGenerations }: Pick<Topology, 'lossGenerations'>): LossEvent | undefined {
     const before = this.known;
     if (lossGenerations.length === 0) return undefined;

@@ -1,23 +1,25 @@
-/** Requests over many keys: one request a key, atomic for each key and not across keys. */
+/** Implements multi-key calls as one request per key. They are atomic per key, but not across keys. */
 import { nowMs } from '../system/real-timers.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import type { CallOptions } from './options.js';
 
-/** Requests of one call that are under way at a time, so that a call with a million keys does not crowd the others out. */
+/**
+ * The maximum number of in-flight requests per call, so that a call with a million keys does not starve other calls.
+ */
 const WIDTH = 512;
 
 export interface KeyFailure {
-  /** Position of the key in the call's argument. */
+  /** The index of the key in the call's argument. */
   readonly position: number;
   readonly error: DcacheError;
 }
 
 /**
- * Some keys of mget, mset or mdel failed; the others are done. `code` and `outcome` are those of one of the failures: of one whose
- * outcome is unknown if there is any.
+ * Reports that some keys of an mget, mset or mdel failed, while the others succeeded. `code` and `outcome` come from
+ * one of the failures, preferring one with an unknown outcome.
  */
 export class DcacheBatchError extends DcacheError {
-  /** In order of their positions, at least one. */
+  /** The failures in position order. There is at least one. */
   readonly failures: readonly KeyFailure[];
 
   constructor(failures: readonly KeyFailure[], total: number) {
@@ -28,7 +30,10 @@ export class DcacheBatchError extends DcacheError {
   }
 }
 
-/** Results in the order of `items`. Waits for all, then rejects with a DcacheBatchError if any failed. */
+/**
+ * Returns the results in the order of `items`. Waits for all of them, and then rejects with a DcacheBatchError if any
+ * failed.
+ */
 export async function forEachKey<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
@@ -52,8 +57,9 @@ export async function forEachKey<Item, Result>(
 }
 
 /**
- * The time of a call that is made of many requests. `timeoutMs` of the call is for all of them together. Where there is only that of the client, the
- * call may take as long as it has to, and ends when no key has been answered for so long.
+ * Tracks the deadline of a call that consists of many requests. The call's own `timeoutMs` covers all of them. With
+ * only the client's timeout, the call may take as long as it needs, and fails when no key has had a reply for that
+ * long.
  */
 export class CallTime<Options extends CallOptions> {
   private readonly options: Options | undefined;
@@ -62,7 +68,7 @@ export class CallTime<Options extends CallOptions> {
   private readonly now: () => number;
   private endMs: number;
 
-  /** @param timeoutMs of the client */
+  /** @param timeoutMs The client's timeout. */
   constructor(options: Options | undefined, timeoutMs: number, now = nowMs) {
     this.now = now;
     this.options = options;
@@ -71,7 +77,7 @@ export class CallTime<Options extends CallOptions> {
     this.endMs = now() + this.timeoutMs;
   }
 
-  /** Makes one of the requests. Rejects when the time is up; it is not sent then. */
+  /** Sends one of the requests. Rejects without sending it if the deadline has passed. */
   async run<Result>(request: (options: Options | undefined) => Promise<Result>): Promise<Result> {
     const leftMs = this.endMs - this.now();
     // A time that is none is refused with the request.

@@ -1,7 +1,8 @@
 /**
- * The way to one node: a Session for everything, and beside it a link for the small requests of a program that keeps asking. There they cost half as much.
+ * Connects to one node with a Session for all requests, plus a link for the small requests of a busy application.
+ * Requests on the link cost half as much.
  *
- * Requests that touch the same key keep their order: as long as one of them is under way, the others go the same way, or wait for it.
+ * Requests for the same key stay in order: while one is in flight, the others take the same path or wait for it.
  */
 import type { RpcClient, LinkEnd } from '../links/forwarding/rpc-client.js';
 import { dialClientLink } from '../links/forwarding/client-link.js';
@@ -16,20 +17,20 @@ import type { Topology } from '../service/topology.js';
 import { type Caller, isWrite, type KvReply, type KvRequest, requestBytes } from '../store/requests.js';
 import { InFlightKeys, slotBucketOf, type Touch } from './in-flight-keys.js';
 
-/** A link cannot make a program wait for its node: what is beyond these goes by the Session, which can. */
+/** A link has no backpressure, so requests beyond these limits use the Session, which has. */
 const MOST_BY_LINK = 1_024;
 const MOST_LINK_BYTES = 4 * 1024 * 1024;
-/** A link is made for whoever asks at so many moments within UNUSED_MS. */
+/** A link is opened once an application has sent this many bursts of requests within UNUSED_MS. */
 const MOMENTS = 8;
-/** Requests that overlap and are closer than this are of one. */
+/** Overlapping requests that are closer together than this count as one burst. */
 const MOMENT_MS = 5;
-/** A link that was not used for so long is closed: whether it still stands would have to be found out. */
+/** A link that is idle for this long is closed, since its liveness would otherwise have to be checked. */
 const UNUSED_MS = 2_000;
-/** From the end of a link to the next one. Doubles while none comes about. */
+/** The backoff between a link closing and the next attempt. It doubles while attempts fail. */
 const FIRST_PAUSE_MS = 1_000;
 const LONGEST_PAUSE_MS = 60_000;
 
-/** A request and whoever waits for it. */
+/** A request and the callbacks of its caller. */
 interface Asked extends Touch {
   readonly request: KvRequest;
   readonly timeoutMs: number;
@@ -45,20 +46,20 @@ export class NodeClient {
   private readonly bond: ClusterBond;
   private readonly dialer: Dialer;
   private link: RpcClient | undefined;
-  /** By the clock that goes on while a machine sleeps. */
+  /** The time of the link's last use, on a clock that keeps running while the machine sleeps. */
   private linkUsedAt = 0;
-  /** To go by the Session, in their order, when the link has answered what they must not overtake. */
+  /** The requests to send over the Session, in order, once the link has answered those that they must not overtake. */
   private held: Asked[] = [];
   private readonly byLink = new InFlightKeys();
   private readonly bySession = new InFlightKeys();
-  /** Of requests under way there. */
+  /** The total size of the requests in flight on the link. */
   private linkBytes = 0;
-  /** At which something was asked without a link: how many, the first and the last. */
+  /** The moments at which requests were sent without a link: their count, the first and the last. */
   private moments = { count: 0, firstMs: -Infinity, lastMs: -Infinity };
   private pauseMs = FIRST_PAUSE_MS;
   private pausedUntilMs = -Infinity;
 
-  /** As SessionClient. */
+  /** Takes the same arguments as `SessionClient`. */
   constructor(address: string, onTopology: (topology: Topology) => void, bond: ClusterBond, dialer: Dialer) {
     this.address = address;
     this.bond = bond;
@@ -66,22 +67,22 @@ export class NodeClient {
     this.session = new SessionClient(address, onTopology, undefined, bond, dialer);
   }
 
-  /** Requests without an answer. */
+  /** The number of requests awaiting a reply. */
   get pending(): number {
     return this.session.pending + this.held.length + (this.link?.inProgress ?? 0);
   }
 
-  /** Whether a request would leave at once. */
+  /** Whether a request would be sent immediately. */
   get isConnected(): boolean {
     return this.session.isConnected;
   }
 
-  /** Connects ahead of the first request. Never rejects; whether it has come to a connection is `isConnected`. */
+  /** Connects ahead of the first request. Never rejects; `isConnected` shows whether it succeeded. */
   prepare(): Promise<void> {
     return this.session.prepare();
   }
 
-  /** Fails what is under way, and closes the connections. */
+  /** Fails the requests in flight and closes the connections. */
   close(): void {
     this.pausedUntilMs = Infinity;
     this.session.close();
@@ -89,12 +90,15 @@ export class NodeClient {
     this.link = undefined;
   }
 
-  /** Rejects with a DcacheError whose `outcome` says whether the request may have had an effect. */
+  /** Sends a request. Rejects with a DcacheError whose `outcome` says whether the request may have had an effect. */
   execute(request: KvRequest, timeoutMs: number, signal: AbortSignal | undefined): Promise<KvReply> {
     return new Promise((resolve, reject) => this.send(request, timeoutMs, signal, resolve, reject));
   }
 
-  /** As `execute`, for whoever makes a promise of the answer himself. Calls one of the two, once, perhaps before it returns. */
+  /**
+   * Works like `execute`, for callers that create their own promise. Calls exactly one of the two callbacks once,
+   * possibly before returning.
+   */
   send(
     request: KvRequest,
     timeoutMs: number,
@@ -118,7 +122,7 @@ export class NodeClient {
     else this.held.push(asked);
   }
 
-  /** Undefined as well when it is in doubt. */
+  /** Returns undefined if there is no link or it may be dead. */
   private usableLink(atMs: number): RpcClient | undefined {
     const { link } = this;
     if (link?.isReady !== true) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Options that dcache does not have are refused by name. TypeScript notices them; in JavaScript `{ ttl: 60 }` or `{ EX: 60 }`, which other libraries
- * take, would make keys that live for ever, and `{ NX: true }` locks that two hold.
+ * Rejects unknown options by name. TypeScript catches them, but in JavaScript `{ ttl: 60 }` or `{ EX: 60 }`, which
+ * other libraries accept, would create keys that never expire, and `{ NX: true }` would create locks with two holders.
  */
 import { DcacheError, type ErrorCode } from '../base/errors.js';
 import type { KvRequest } from '../store/requests.js';
@@ -8,14 +8,14 @@ import { kindOf } from './codec.js';
 
 const CALL_OPTIONS = ['timeoutMs', 'signal'] as const;
 const SCAN_OPTIONS = ['prefix', 'pageSize', 'keyType'] as const;
-/** They change what a write does, so that one that does not take them may not leave them out in silence. */
+/** These options change what a write does, so a write that does not support them must not ignore them silently. */
 const WRITE_OPTIONS = ['ttlMs', 'endsAt', 'keepTtl', 'nx', 'xx', 'ifVersion', 'getOld', 'onlyIf'] as const;
-/** One object may serve several methods, so each of them takes the names of all. */
+/** One options object may be passed to several methods, so every method accepts all known names. */
 const KNOWN = new Set<string>([...CALL_OPTIONS, ...SCAN_OPTIONS, ...WRITE_OPTIONS]);
 
 type WriteOption = (typeof WRITE_OPTIONS)[number];
 
-/** What writes cannot do, where they would be taken for doing it. */
+/** The options that in-place writes do not support, although a caller might expect them to. */
 const IN_PLACE: readonly WriteOption[] = ['ttlMs', 'endsAt', 'nx', 'xx', 'ifVersion', 'onlyIf'];
 const NOT_TAKEN: Partial<Record<KvRequest['type'], readonly WriteOption[]>> = {
   set: ['onlyIf'],
@@ -27,7 +27,7 @@ const NOT_TAKEN: Partial<Record<KvRequest['type'], readonly WriteOption[]>> = {
   expire: ['endsAt', 'nx', 'xx', 'ifVersion'],
 };
 
-/** What other libraries call it, without regard to case and punctuation, and what it is here. */
+/** Maps the option names of other libraries, ignoring case and punctuation, to their dcache equivalents. */
 const CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])[] = [
   [
     'ttl ex px expire expires expiresin expiry expiration lifetime maxage ttlms ttlsec ttlsecs ttlseconds ttls seconds milliseconds duration cachettl',
@@ -73,7 +73,10 @@ const CLIENT_CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])
   ['password pass passwd token', 'password'],
 ];
 
-/** Of a request. Throws INVALID_ARGUMENT. @param options whatever came from a program */
+/**
+ * Validates the options of a request. Throws INVALID_ARGUMENT.
+ * @param options Whatever the application passed.
+ */
 export function checkCallOptions(type: KvRequest['type'], options: unknown): void {
   if (typeof options !== 'object' || options === null) {
     // keys.map(cache.get, cache) hands over the place of each key.
@@ -94,7 +97,7 @@ export function checkCallOptions(type: KvRequest['type'], options: unknown): voi
   }
 }
 
-/** Of a client. Throws CONFIG_INVALID. */
+/** Validates the option names of a client. Throws CONFIG_INVALID. */
 export function checkClientOptionNames(options: unknown): void {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     const given = typeof options === 'string' ? `"${options}"` : kindOf(options);

@@ -1,4 +1,4 @@
-/** What callers of the client library can ask for, and the checks that turn it into requests. */
+/** Defines the options of the client library, and validates and converts them into requests. */
 import { clientDialer, type TlsOptions } from '../security/client-dialer.js';
 import type { Dialer } from '../security/dialer.js';
 import { parseAddress } from '../base/address.js';
@@ -9,79 +9,86 @@ import { ALWAYS, FOREVER, type Condition, type Lifetime, type LifetimeCondition 
 import { encodeText, kindOf, type Codec } from './codec.js';
 import { checkClientOptionNames } from './option-names.js';
 
-/** Text, which is stored as UTF-8, or bytes. 1 to 65,536 bytes. Bytes must not change until the request is answered. */
+/**
+ * A key of 1 to 65,536 bytes: a string, which is stored as UTF-8, or bytes. Bytes must not be modified until the
+ * request completes.
+ */
 export type Key = string | Uint8Array;
 
 export interface DcacheClientOptions<V = string> {
   /**
-   * host:port of client ports of the cluster, some or all; the client finds the others by itself. The default layout of
-   * this machine (127.0.0.1:7101 to 7105) if left out.
+   * The host:port of some or all of the cluster's client ports; the client discovers the rest. Defaults to the default
+   * layout on this machine (127.0.0.1:7101 to 7105).
    */
   readonly endpoints?: readonly string[];
-  /** How long one request may take, tries and all, in ms: 1 to 600,000, 5,000 if left out. */
+  /** The timeout of one request including retries, in ms: 1 to 600,000. Defaults to 5,000. */
   readonly timeoutMs?: number;
-  /** How values become bytes. `stringCodec` if left out. */
+  /** Converts values to and from bytes. Defaults to `stringCodec`. */
   readonly codec?: Codec<V>;
   /**
-   * Send a write again when nobody knows whether it was done. Off, because it can do harm: a `set` that was done and is sent
-   * again undoes what somebody else has set in between, and an `increment` may count twice. Turn it on where every key has
-   * one writer, or where last night's value is as good as this morning's.
+   * Retries writes whose outcome is unknown. This is off by default because it can do harm: retrying a `set` that was
+   * applied overwrites another client's intervening write, and an `increment` may count twice. Enable it if every key
+   * has a single writer, or if an older value is as good as a newer one.
    */
   readonly retryUnknownWrites?: boolean;
   /**
-   * Keep what was read lately in this process, up to so many bytes: a number, or a size like '64mb'. Reads stay linearizable, since whoever
-   * writes a key waits until this client has let go of it. Off if left out, and without effect in raft mode.
+   * Caches recently read values in this process, up to this many bytes: a number, or a size such as '64mb'. Reads stay
+   * linearizable, because a writer waits until this client has dropped its copy of the key. Off by default, and has no
+   * effect in raft mode.
    */
   readonly nearCache?: number | string | undefined;
-  /** Connect by TLS: `true`, or with an authority and a certificate of one's own. */
+  /** Connects with TLS: `true`, or options with a custom CA and client certificate. */
   readonly tls?: TlsOptions | boolean | undefined;
-  /** Where the cluster knows its users. `default` if there is a password only. */
+  /** The user name, if the cluster has users. Defaults to `default` if only a password is given. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
 }
 
-/** For every request. */
+/** Options that every request accepts. */
 export interface CallOptions {
-  /** How long this request may take, instead of the client's `timeoutMs`. */
+  /** The timeout of this request, overriding the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Gives the request up. It then rejects with CANCELLED if it is definitely not done, and with OUTCOME_UNKNOWN if it is a
-   * write that was on its way.
+   * Cancels the request. It then rejects with CANCELLED if it definitely had no effect, and with OUTCOME_UNKNOWN if it
+   * is a write that was in flight.
    */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface SetOptions extends CallOptions {
-  /** Time to live in ms, a whole number of at least 1. Left out, the key lives for ever, whatever it had before. */
+  /** The TTL in ms, an integer of at least 1. If omitted, the key does not expire, whatever TTL it had before. */
   readonly ttlMs?: number | undefined;
-  /** When the key ends, as a Date or in ms since 1970, instead of `ttlMs`. A time that is over ends it at once: there is none then. */
+  /**
+   * The expiry time as a Date or in ms since the Unix epoch, instead of `ttlMs`. With a time in the past the key
+   * expires immediately and no longer exists.
+   */
   readonly endsAt?: Date | number | undefined;
-  /** Keep the time to live that the key has. Excludes `ttlMs` and `endsAt`. */
+  /** Keeps the key's current TTL. Cannot be combined with `ttlMs` or `endsAt`. */
   readonly keepTtl?: boolean | undefined;
-  /** Only if the key does not exist. At most one of `nx`, `xx` and `ifVersion`. */
+  /** Sets the key only if it does not exist. At most one of `nx`, `xx` and `ifVersion` may be given. */
   readonly nx?: boolean | undefined;
-  /** Only if the key exists. */
+  /** Sets the key only if it exists. */
   readonly xx?: boolean | undefined;
-  /** Only if the key exists with this version. */
+  /** Sets the key only if it exists with this version. */
   readonly ifVersion?: number | undefined;
-  /** Resolve with the value that was there before, too. */
+  /** Also returns the previous value. */
   readonly getOld?: boolean | undefined;
 }
 
 export interface ExpireOptions extends CallOptions {
   /**
-   * Only if the key lives for ever ('none'), has an end ('some'), or would live 'longer' or 'shorter' than now. One that lives for ever lives
-   * longest.
+   * Sets the TTL only if the key has none ('none'), has one ('some'), or the new one is 'longer' or 'shorter' than the
+   * current one. No TTL counts as the longest.
    */
   readonly onlyIf?: LifetimeCondition | undefined;
 }
 
 export interface DeleteOptions extends CallOptions {
-  /** Only if the key exists with this version. */
+  /** Deletes the key only if it exists with this version. */
   readonly ifVersion?: number | undefined;
 }
 
-/** The options of a client once they have been checked. */
+/** The validated options of a client. */
 export interface CheckedClientOptions {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
@@ -89,7 +96,7 @@ export interface CheckedClientOptions {
   readonly dialer: Dialer;
 }
 
-/** Throws CONFIG_INVALID naming the option. */
+/** Validates a client's options. Throws CONFIG_INVALID, naming the option. */
 export function checkClientOptions<V>(options: DcacheClientOptions<V>): CheckedClientOptions {
   checkClientOptionNames(options);
   const { codec } = options;
@@ -112,7 +119,7 @@ export function checkClientOptions<V>(options: DcacheClientOptions<V>): CheckedC
   return { endpoints: [...new Set(endpoints)], timeoutMs: Math.ceil(timeoutMs), retryUnknownWrites, dialer };
 }
 
-/** Of the option `nearCache`; 0: there is none. Throws CONFIG_INVALID. */
+/** Parses the `nearCache` option into bytes, where 0 disables the near cache. Throws CONFIG_INVALID. */
 export function nearCacheBytes(size: number | string = 0): number {
   const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?(?:([kmg])i?)?b?$/.exec(String(size).toLowerCase()) ?? [];
   if (digits !== undefined) return Math.floor(Number(digits) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit));
@@ -122,20 +129,20 @@ export function nearCacheBytes(size: number | string = 0): number {
   );
 }
 
-/** In whole ms. Throws INVALID_ARGUMENT. */
+/** Validates a timeout and rounds it up to whole ms. Throws INVALID_ARGUMENT. */
 export function checkTimeout(timeoutMs: number): number {
   if (!isTimeout(timeoutMs)) throw new DcacheError('INVALID_ARGUMENT', timeoutMessage(timeoutMs));
   return Math.ceil(timeoutMs);
 }
 
-/** The bytes of a key. Throws INVALID_ARGUMENT when it is neither text nor bytes. */
+/** Returns the bytes of a key. Throws INVALID_ARGUMENT if it is neither a string nor bytes. */
 export function encodeKey(key: Key): Uint8Array {
   if (key instanceof Uint8Array) return key;
   if (typeof key === 'string') return encodeText('the key', key);
   throw new DcacheError('INVALID_ARGUMENT', `the key is ${kindOf(key)}; it must be a string or a Uint8Array`);
 }
 
-/** Throws INVALID_ARGUMENT when more than one condition is given. */
+/** Returns the condition that the options specify. Throws INVALID_ARGUMENT if they specify more than one. */
 export function conditionOf({ nx, xx, ifVersion }: Pick<SetOptions, 'nx' | 'xx' | 'ifVersion'>): Condition {
   if (nx !== true && xx !== true && ifVersion === undefined) return ALWAYS;
   const given = [nx === true, xx === true, ifVersion !== undefined].filter(Boolean).length;
@@ -146,7 +153,7 @@ export function conditionOf({ nx, xx, ifVersion }: Pick<SetOptions, 'nx' | 'xx' 
   return ifVersion === undefined ? ALWAYS : { type: 'version', version: ifVersion };
 }
 
-/** Throws INVALID_ARGUMENT when the options contradict each other. */
+/** Returns the expiry that the options specify. Throws INVALID_ARGUMENT if they contradict each other. */
 export function lifetimeOf({ ttlMs, endsAt, keepTtl }: Pick<SetOptions, 'ttlMs' | 'endsAt' | 'keepTtl'>): Lifetime {
   const given = [ttlMs !== undefined, endsAt !== undefined, keepTtl === true].filter(Boolean).length;
   if (given > 1)
@@ -156,7 +163,7 @@ export function lifetimeOf({ ttlMs, endsAt, keepTtl }: Pick<SetOptions, 'ttlMs' 
   return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
 }
 
-/** In ms since 1970; a time before counts as that. Throws INVALID_ARGUMENT. */
+/** Converts a time to ms since the Unix epoch, clamping earlier times to 0. Throws INVALID_ARGUMENT. */
 export function timeOf(time: Date | number): number {
   const atMs = typeof time === 'number' ? time : time instanceof Date ? time.getTime() : Number.NaN;
   if (Number.isFinite(atMs)) return Math.max(0, Math.round(atMs));
@@ -172,7 +179,7 @@ function timeoutMessage(timeoutMs: number): string {
   return `the timeout is ${timeoutMs} ms; it must be from 1 to ${LIMITS.maxRequestTimeoutMs}`;
 }
 
-/** Throws INVALID_ARGUMENT for a number that is not whole, or not exact. */
+/** Converts an increment to a bigint. Throws INVALID_ARGUMENT for a number that is not a safe integer. */
 export function wholeBigInt(by: bigint | number): bigint {
   if (typeof by === 'bigint') return by;
   if (Number.isSafeInteger(by)) return BigInt(by);

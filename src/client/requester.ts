@@ -1,8 +1,8 @@
 /**
- * Carries one request through until it is answered, its time is up, or its caller gives it up.
+ * Executes a request until it gets a reply, times out or is cancelled by its caller.
  *
- * A request that is definitely not done is sent again, to another node where that can help. After "unknown" only reads are
- * sent again: a write could reappear after somebody else's later write.
+ * A request that definitely had no effect is retried, on another node if that can help. After an unknown outcome only
+ * reads are retried, since a write could reappear after another client's later write.
  */
 import { onAbort } from '../system/abort-listeners.js';
 import { SilentAddress } from '../grpc/channel.js';
@@ -23,11 +23,11 @@ export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Reques
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 250;
 
-/** A request on its way to being answered. */
+/** A request in progress. */
 interface Work {
   readonly request: KvRequest;
   readonly timeoutMs: number;
-  /** By nowMs(). */
+  /** The start time according to nowMs(). */
   readonly startedAtMs: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -35,25 +35,28 @@ interface Work {
 export class Requester {
   readonly connections: Connections;
   private readonly options: CheckedClientOptions;
-  /** Told of each request before it is sent. What it returns is called when the request is over. */
+  /** Called before each request is sent. The function that it returns is called when the request completes. */
   onRequest: (request: KvRequest) => (() => void) | undefined = () => undefined;
   private readonly order = new KeyOrder();
   private inProgress = 0;
   private closing: Promise<void> | undefined;
   private onIdle: () => void = () => undefined;
 
-  /** @param onLoss told of losses of data, once each. */
+  /** @param onLoss Called once for each data loss. */
   constructor(options: CheckedClientOptions, onLoss: (loss: LossEvent) => void) {
     this.options = options;
     this.connections = new Connections(options.endpoints, options.dialer, onLoss);
   }
 
-  /** Of a request that says nothing else. */
+  /** The timeout of requests that do not specify their own. */
   get timeoutMs(): number {
     return this.options.timeoutMs;
   }
 
-  /** Throws when the request cannot be done, whatever the cluster says. @returns how long it may take, in ms */
+  /**
+   * Validates a request locally, and throws if it cannot succeed on any cluster.
+   * @returns The request's timeout in ms.
+   */
   check(request: KvRequest, call: CallOptions): number {
     if (this.closing !== undefined) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
     checkCallOptions(request.type, call);
@@ -61,7 +64,10 @@ export class Requester {
     return call.timeoutMs === undefined ? this.options.timeoutMs : checkTimeout(call.timeoutMs);
   }
 
-  /** Rejects with a DcacheError; before anything is sent if the request is not valid. The request's buffers are handed over. */
+  /**
+   * Executes a request and takes ownership of its buffers. Rejects with a DcacheError; an invalid request is rejected
+   * before anything is sent.
+   */
   execute<Request extends KvRequest>(request: Request, call: CallOptions = {}): Promise<ReplyTo<Request>> {
     return new Promise((resolve, reject) => {
       const timeoutMs = this.check(request, call);
@@ -93,7 +99,7 @@ export class Requester {
     });
   }
 
-  /** Accepts nothing more, lets what is under way end, then closes the connections. Idempotent. */
+  /** Stops accepting requests, lets those in flight complete, and then closes the connections. Idempotent. */
   close(): Promise<void> {
     this.closing ??= this.drain();
     return this.closing;
@@ -108,7 +114,7 @@ export class Requester {
     if (--this.inProgress === 0) this.onIdle();
   }
 
-  /** For a write that others to its key have to wait for, or that has to wait for one. */
+  /** Sends a write that must wait for another write to its key, or that others must wait for. */
   private async sendInTurn(work: Work): Promise<KvReply> {
     const { request, timeoutMs, signal } = work;
     const leave = await this.order.enter(request, timeoutMs, signal);
@@ -184,7 +190,7 @@ function answers<Request extends KvRequest>(request: Request, reply: KvReply): r
   return reply.type === request.type;
 }
 
-/** A try that is definitely not done says nothing about the tries before it. */
+/** Keeps the outcome unknown, since an attempt that definitely had no effect says nothing about earlier attempts. */
 function unknownAfterAll(last: DcacheError): DcacheError {
   if (last.outcome === 'unknown') return last;
   return new DcacheError(
@@ -196,7 +202,9 @@ function unknownAfterAll(last: DcacheError): DcacheError {
   );
 }
 
-/** Ends early when the request is given up; the next try then says what that means. */
+/**
+ * Waits before a retry. Returns early if the request is cancelled, and the next attempt then reports the cancellation.
+ */
 function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
@@ -209,21 +217,21 @@ function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   });
 }
 
-/** A write that has the key, or waits for it. */
+/** A write that holds a key's lock or is waiting for it. */
 interface Turn {
   readonly begin: () => void;
 }
 
 /**
- * Writes of one client to one key happen in the order in which they were asked for. By itself that is so, but for two kinds that later writes would
- * overtake: one with a large value, which travels in pieces, and one that is being tried again. Such a write takes the key, and those that come after
- * it wait until it is over. Reads wait for nobody.
+ * Keeps one client's writes to a key in the order in which they were issued. That holds by itself except for two kinds
+ * of write that later ones could overtake: one with a large value, which is sent in pieces, and one that is being
+ * retried. Such a write locks the key, and later writes wait until it completes. Reads never wait.
  */
 class KeyOrder {
-  /** By key: first who has it, then who waits, in their order. Never empty. */
+  /** The queue for each key: the current owner, then the waiters in order. No queue is empty. */
   private readonly turns = new Map<string, Turn[]>();
 
-  /** Whether a request has to `enter` before it is sent. */
+  /** Returns whether a request must call `enter` before it is sent. */
   mustEnter(request: KvRequest): boolean {
     if (this.turns.size === 0 && largeValueOf(request) === undefined) return false;
     const key = keyOf(request);
@@ -231,8 +239,8 @@ class KeyOrder {
   }
 
   /**
-   * Resolves when it is the turn of `request`, with what has to be called when it is over; with undefined when its turn has not come in
-   * `withinMs`, or before it was given up. What is no write to a key has its turn at once.
+   * Resolves when `request` may proceed, with a function to call when it has finished. Resolves with undefined if
+   * `withinMs` elapses or the request is aborted first. A request that is not a write to a key proceeds immediately.
    */
   enter(request: KvRequest, withinMs: number, signal: AbortSignal | undefined): Promise<(() => void) | undefined> {
     const key = keyOf(request);
@@ -274,7 +282,10 @@ function keyOf(request: KvRequest): string | undefined {
   return isWrite(request) && 'key' in request ? toLatin1(request.key) : undefined;
 }
 
-/** One that misses many others may be cut off, or was removed: of several who lack nodes, who sees the most is believed. */
+/**
+ * Returns how many nodes the failing node could see. A node that misses many others may be partitioned or removed, so
+ * the one that sees the most is believed.
+ */
 function nodesSeen({ code, message }: DcacheError): number {
   const count = code === 'NOT_ENOUGH_NODES' ? /^(\d+) of \d+ nodes up/.exec(message)?.[1] : undefined;
   return count === undefined ? Infinity : Number(count);
@@ -286,13 +297,13 @@ interface Failure {
 }
 
 /**
- * The failures of one request at each of the nodes that a client knows: what they mean together. One node that is down says
- * nothing about the others, and what the others say tells a caller more than that nobody listens at some address.
+ * Combines the failures of one request across all nodes that the client knows. One node being down says nothing about
+ * the others, and their errors tell the caller more than a refused connection does.
  */
 export class Round {
   private readonly failures: Failure[] = [];
 
-  /** Nodes asked in this round. */
+  /** The number of nodes tried in this round. */
   get asked(): number {
     return this.failures.length;
   }
@@ -301,7 +312,7 @@ export class Round {
     this.failures.push({ address, error });
   }
 
-  /** Whether waiting will not help soon: every node said that too few nodes are up, or nobody listens there. */
+  /** Whether a prompt retry is pointless: every node either reported too few nodes up or refused the connection. */
   get isFinal(): boolean {
     return this.failures.every(
       ({ error }) =>
@@ -309,7 +320,7 @@ export class Round {
     );
   }
 
-  /** What to tell the caller: the word of the last node that answered, or that nobody did. */
+  /** Returns the error for the caller: that of the last node that responded, or that no node did. */
   verdict(): DcacheError {
     const answers = this.failures.filter(({ error }) => error.code !== 'UNREACHABLE');
     const most = Math.max(...answers.map(({ error }) => nodesSeen(error)));

@@ -1,4 +1,4 @@
-/** Scans a prefix page by page, as an async iterator. */
+/** Scans a key prefix page by page, as an async iterator. */
 import { DcacheError } from '../base/errors.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { LIMITS } from '../base/limits.js';
@@ -7,15 +7,15 @@ import { copyOf, decodeText } from './codec.js';
 import { encodeKey, type CallOptions, type Key } from './options.js';
 import type { Requester } from './requester.js';
 
-/** `timeoutMs` is for one page. */
+/** The options of a scan. `timeoutMs` applies to each page. */
 export interface ScanOptions extends CallOptions {
-  /** What the keys begin with; every key if left out. */
+  /** The key prefix. If omitted, all keys are scanned. */
   readonly prefix?: Key | undefined;
-  /** Most keys of one page: 1 to 10,000, 1,000 if left out. Pages also end at about 1 MiB. */
+  /** The maximum number of keys per page: 1 to 10,000, and 1,000 by default. A page is also limited to about 1 MiB. */
   readonly pageSize?: number | undefined;
 }
 
-/** Gives keys as they are, for keys that are no text. */
+/** Returns keys as raw bytes, for keys that are not text. */
 export interface BytesKeys {
   readonly keyType: 'bytes';
 }
@@ -24,11 +24,11 @@ export interface ScanItem<K, V> {
   readonly key: K;
   readonly value: V;
   readonly version: number;
-  /** Time left in ms, null when the key lives for ever. */
+  /** The remaining TTL in ms, or null if the key does not expire. */
   readonly ttlMs: number | null;
 }
 
-/** The entries as the nodes send them. Each page is asked for when the one before has been used up. */
+/** Yields the entries as the nodes send them. Each page is requested when the previous one has been consumed. */
 export async function* scanEntries(
   requester: Requester,
   options: ScanOptions,
@@ -46,7 +46,10 @@ export async function* scanEntries(
   } while (cursor.length > 0);
 }
 
-/** The key as the caller wants it. Throws VALUE_UNREADABLE for a key that is no text unless bytes are asked for. */
+/**
+ * Returns the key in the requested type. Throws VALUE_UNREADABLE for a key that is not text, unless bytes were
+ * requested.
+ */
 export function keyOf({ key }: ScanEntry, options: ScanOptions & Partial<BytesKeys>): string | Buffer {
   if (options.keyType === 'bytes') return copyOf(key);
   try {

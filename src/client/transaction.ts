@@ -1,4 +1,4 @@
-/** Several operations on keys of one slot that happen at once: built step by step, sent by `execute`. */
+/** Implements transactions: atomic operations on keys in one hash slot, built step by step and sent by `execute`. */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { ALWAYS, type KeyReply, type KeyRequest, type SeenKey } from '../store/requests.js';
@@ -16,7 +16,7 @@ import {
 } from './options.js';
 import type { Requester } from './requester.js';
 
-/** A key as `inspect` has told of it; undefined: it did not exist. */
+/** A key's state as returned by `inspect`, or undefined if it did not exist. */
 export type SeenState = { readonly version: number; readonly endsAtMs: number | null } | undefined;
 
 interface Parts<V> {
@@ -30,9 +30,10 @@ type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyReply, { readonly ty
 type WriteOptions = Omit<SetOptions, keyof CallOptions | 'getOld'>;
 
 /**
- * @typeParam Json as of the client
- * @typeParam Results what `execute` resolves with: one for each step, in their order. A step that is refused for the value that it finds, as an
- * increment of a word is, has the DcacheError in its place; the others are done.
+ * @typeParam Json The same as the client's.
+ * @typeParam Results The tuple that `execute` resolves with: one result per step, in order. A step that fails because
+ *   of the value that it finds, such as incrementing a non-numeric value, has a DcacheError as its result; the other
+ *   steps are still applied.
  */
 export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAnyJson<V>> {
   private readonly parts: Parts<V>;
@@ -43,7 +44,10 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     this.parts = parts;
   }
 
-  /** Nothing is to happen unless the key is as it was seen, its time to live included. @param state what `inspect` has resolved with */
+  /**
+   * Aborts the transaction unless the key is unchanged, including its TTL.
+   * @param state The result of `inspect`.
+   */
   ifUnchanged(key: Key, state: SeenState): this {
     this.seen.push({ key: encodeKey(key), version: state?.version ?? 0, expiresAtMs: state?.endsAtMs ?? null });
     return this;
@@ -55,7 +59,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     );
   }
 
-  /** Its result: whether the condition held. */
+  /** Adds a set. Its result is whether the condition held. */
   set<T = V>(
     key: Key,
     value: V | Typed<Json, T>,
@@ -72,7 +76,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     return this.step({ ...request, ...times }, ({ applied }) => applied);
   }
 
-  /** Its result: whether there was a value. */
+  /** Adds a delete. Its result is whether a value existed. */
   delete(
     key: Key,
     options: Pick<DeleteOptions, 'ifVersion'> = {},
@@ -81,18 +85,18 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
     return this.step({ type: 'delete', key: encodeKey(key), condition }, ({ deleted }) => deleted);
   }
 
-  /** Its result: the value now. */
+  /** Adds an increment. Its result is the new value. */
   increment(key: Key, by: bigint | number = 1n): Transaction<V, [...Results, bigint | DcacheError]> {
     return this.step({ type: 'increment', key: encodeKey(key), delta: wholeBigInt(by) }, ({ value }) => value);
   }
 
-  /** Its result: the length of the value now, in bytes. */
+  /** Adds an append. Its result is the new length of the value in bytes. */
   append(key: Key, value: V): Transaction<V, [...Results, number | DcacheError]> {
     const request = { type: 'append', key: encodeKey(key), value: this.parts.encode(value) } as const;
     return this.step(request, ({ valueBytes }) => valueBytes);
   }
 
-  /** Its result: whether the key was there. */
+  /** Adds an expire. Its result is whether the key existed. */
   expire(key: Key, ttlMs: number): Transaction<V, [...Results, boolean | DcacheError]> {
     return this.step(
       { type: 'expire', key: encodeKey(key), lifetime: { type: 'ttl', ttlMs } },
@@ -101,8 +105,9 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
   }
 
   /**
-   * Resolves with the results, or with undefined when a key had changed, and then nothing is done. Rejects, before anything is done, when the
-   * keys are not of one slot, or when all of it takes more than about 1 MiB.
+   * Resolves with the results, or with undefined if a watched key has changed, in which case nothing is applied.
+   * Rejects, before anything is applied, if the keys are not in the same hash slot or the transaction exceeds about 1
+   * MiB.
    */
   async execute(options?: CallOptions): Promise<Results | undefined> {
     const { seen: unchanged, steps } = this;

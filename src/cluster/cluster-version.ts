@@ -1,15 +1,17 @@
 /**
- * The version of a cluster: the forms in which its nodes write log entries, snapshots and messages to each other. Whoever reads goes by the
- * bytes; whoever writes goes by the version that it has applied. So releases can be mixed while they are replaced node by node.
+ * This module defines the cluster version, which selects the formats in which nodes write log entries, snapshots and
+ * messages to each other. A reader decides by the bytes, and a writer by the version that it has applied, so releases
+ * can be mixed during a rolling upgrade.
  *
- * The version rises by itself, once every member was last seen with a release that knows the next one, and never falls. From then on a release
- * that does not know it is refused, as a peer and on the data folders.
+ * The version rises automatically once every member was last seen running a release that supports the next one, and it
+ * never falls. From then on, a release that does not support it is refused, both as a peer and on the data directories.
  */
 import type { NodeId } from '../base/ids.js';
 
 /**
- * What each version switches on. A form that is new belongs to a new version as soon as the one before has been released; readers of the old
- * form stay, for data directories and for messages alike, because a cluster of every release can be upgraded directly to this one.
+ * The features that each cluster version enables. Once a version has been released, any new format belongs to a new
+ * version. Readers of old formats stay, for data directories and messages alike, because a cluster of any release can
+ * be upgraded directly to this one.
  */
 export const CLUSTER_VERSIONS = [
   { version: 1, release: '0.1.0', switchesOn: 'the formats of the first release' },
@@ -55,39 +57,61 @@ export const CLUSTER_VERSIONS = [
 
 export interface ClusterVersion {
   readonly version: number;
-  /** The first that knows it. */
+  /** The first release that supports the version. */
   readonly release: string;
   readonly switchesOn: string;
 }
 
 export const FIRST_CLUSTER_VERSION = 1;
-/** From here on every node reckons with as many places as it has, and says how many it has room for. */
+/**
+ * From this version on, every node budgets for the shard positions that it actually holds, and reports how many it has
+ * capacity for.
+ */
 export const PLACEMENT_CLUSTER_VERSION = 2;
-/** Nodes that know it take control links (grpc/peer/control-link.ts), whatever version the cluster has. */
+/**
+ * Nodes that support this version accept control links (grpc/peer/control-link.ts), whatever the cluster's version is.
+ */
 export const CONTROL_LINKS_CLUSTER_VERSION = 5;
-/** From here on keys may hold hashes. */
+/** From this version on, keys may hold hashes. */
 export const HASHES_CLUSTER_VERSION = 3;
-/** From here on the header of an entry may say which versions of values are over (replication/entry-codec.ts). */
+/**
+ * From this version on, an entry header may state which value versions have been flushed (replication/entry-codec.ts).
+ */
 export const FLUSH_CLUSTER_VERSION = 4;
-/** From here on keys may hold collections that are no hashes (store/collection.ts), and all of them have any size (store/hashes/). */
+/**
+ * From this version on, keys may hold collections other than hashes (store/collection.ts), and all collections may have
+ * any size (store/hashes/).
+ */
 export const COLLECTIONS_CLUSTER_VERSION = 5;
-/** From here on replicas of raft mode may be told to keep large values that are in use (store/reclaim/memory-cap.ts). */
+/**
+ * From this version on, replicas in raft mode may be instructed to keep large values that are in use
+ * (store/reclaim/memory-cap.ts).
+ */
 export const KEEPS_LARGE_CLUSTER_VERSION = 4;
-/** From here on keys may have the mark of a database (store/databases.ts). */
+/** From this version on, keys may carry a database marker (store/databases.ts). */
 export const DATABASES_CLUSTER_VERSION = 5;
-/** From here on the list of nodes may say which events of keys are published, and users may have channels of their own. */
+/**
+ * From this version on, the member list may specify which keyspace events are published, and users may have their own
+ * channels.
+ */
 export const CHANNELS_CLUSTER_VERSION = 5;
-/** From here on a process may go on with the life of one that was stopped (resume-plan.ts). */
+/** From this version on, a process may resume the incarnation of a stopped one (resume-plan.ts). */
 export const RESUME_CLUSTER_VERSION = 5;
-/** From here on Appends for several partitions are one message, and so are their answers (replication/batch-codec.ts). */
+/**
+ * From this version on, Appends for several partitions share one message, and so do their replies
+ * (replication/batch-codec.ts).
+ */
 export const BATCHED_APPENDS_CLUSTER_VERSION = 6;
 /** From here on entries and snapshots may carry a clock offset (store/log/log-clock.ts). */
 export const CLOCK_OFFSET_CLUSTER_VERSION = 7;
-/** From here on consumer groups are indexed, programs may have a delivery limit, and logged transactions may use the memory reserve. */
+/**
+ * From this version on, consumer groups are indexed, programs may have a delivery limit, and logged transactions may
+ * use the memory reserve.
+ */
 export const CONSUMERS_CLUSTER_VERSION = 7;
 /** From here on a script may declare keys that are empty or too long to be stored. */
 export const UNSTORABLE_KEYS_CLUSTER_VERSION = 7;
-/** From here on the list of commands of a transaction may contain scripts. */
+/** From this version on, a transaction's command list may contain scripts. */
 export const LISTED_SCRIPTS_CLUSTER_VERSION = 7;
 /** From here on the map lists former members, whose images stay valid until their group is written to (former-members.ts). */
 export const FORMER_MEMBERS_CLUSTER_VERSION = 7;
@@ -98,19 +122,22 @@ export function releaseOf(clusterVersion: number): string {
 }
 
 export interface VersionPlan {
-  /** To which the cluster may rise; the present one while somebody holds it back. */
+  /** The version to which the cluster may rise; the current one while a member holds it back. */
   readonly version: number;
-  /** Members that were last seen with a release that does not know the newest version, or not seen at all. */
+  /**
+   * The members that were last seen with a release that does not support the newest version, or have not been seen at
+   * all.
+   */
   readonly heldBackBy: readonly NodeId[];
 }
 
-/** What is read of the list of nodes (members.ts). */
+/** The part of the member list (members.ts) that this module reads. */
 interface VersionedMembers {
   readonly version: number;
   readonly list: readonly { readonly raftId: number; readonly nodeId: NodeId; readonly clientAddress: string }[];
 }
 
-/** @param newestOf the newest version that the program of a member knows, by raft id, as it has last said itself */
+/** @param newestOf Returns, by Raft id, the newest version that a member last reported to support. */
 export function planClusterVersion(
   members: VersionedMembers,
   newestOf: (raftId: number) => number | undefined,

@@ -1,15 +1,15 @@
-/** Which codes RS(k, m) a cluster may use, and which it uses when nobody says. */
+/** This module defines which codes RS(k, m) a cluster may use, and the default code. */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 
 export interface Code {
-  /** Data positions of a group. */
+  /** The number of data positions in a group. */
   readonly k: number;
-  /** Parity positions of a group: how many nodes may fail. */
+  /** The number of parity positions in a group, which is how many nodes may fail. */
   readonly m: number;
 }
 
-/** For clusters of one to four nodes; from five on, two nodes may fail. */
+/** The default codes for clusters of one to four nodes. From five nodes on, the default tolerates two failures. */
 const SMALL: readonly Code[] = [
   { k: 1, m: 0 },
   { k: 2, m: 0 },
@@ -18,13 +18,15 @@ const SMALL: readonly Code[] = [
 ];
 const DEFAULT_PARITY_POSITIONS = 2;
 
-/** @param nodes from 1. More than a code reaches share its groups. */
+/**
+ * @param nodes The cluster size, at least 1. If there are more nodes than the widest code spans, they share its groups.
+ */
 export function defaultCode(nodes: number): Code {
   const k = Math.min(nodes - DEFAULT_PARITY_POSITIONS, LIMITS.maxDataPositions);
   return SMALL[nodes - 1] ?? { k, m: DEFAULT_PARITY_POSITIONS };
 }
 
-/** Why RS(k, m) cannot be used on so many nodes, CONFIG_INVALID; undefined if it can. */
+/** Returns a CONFIG_INVALID error if RS(k, m) cannot be used on this many nodes, otherwise undefined. */
 export function checkCode(k: number, m: number, nodes: number): DcacheError | undefined {
   const reason = reasonAgainst(k, m, nodes);
   return reason === undefined ? undefined : new DcacheError('CONFIG_INVALID', `RS(${k}, ${m}): ${reason}`);

@@ -1,10 +1,13 @@
-/** The default layout of a cluster on one machine: place i = 1, 2, ... has node id n<i> and ports 7100+i, 7200+i, 7300+i, 7400+i, 7500+i, 7600+i, 7700+i. */
+/**
+ * This module defines the default layout of a cluster on one machine: node number i = 1, 2, ... has the id n<i> and the
+ * ports 7100+i, 7200+i, 7300+i, 7400+i, 7500+i, 7600+i and 7700+i.
+ */
 import { assert } from '../base/assert.js';
 import type { Mode, NodeId } from '../base/ids.js';
 import type { Founder } from './membership/node-identity.js';
 
 const HOST = '127.0.0.1';
-/** From a node's port for clients to the others. */
+/** The offsets from a node's client port to its other ports. */
 const CONTROL = 100;
 const DATA = 200;
 const HTTP = 300;
@@ -12,21 +15,24 @@ const REDIS = 400;
 const REDIS_CLUSTER = 500;
 const SENTINEL = 600;
 
-/** The port for clients of n1 is the one behind it. Another cluster on the machine begins elsewhere (`--base-port`). */
+/**
+ * The default base port; the client port of n1 is the next one. A second cluster on the machine uses another base
+ * (`--base-port`).
+ */
 export const BASE_PORT = 7100;
-/** Places of the default layout; ports of the next kind begin behind them. */
+/** The maximum number of nodes in the default layout. The ports of the next kind begin above theirs. */
 export const MAX_DEFAULT_NODES = 63;
-/** How a cluster keeps its values when nobody says. */
+/** The mode of a cluster for which none is specified. */
 export const DEFAULT_MODE: Mode = 'ecc';
 export const DEFAULT_NODES: Readonly<Record<Mode, number>> = { raft: 3, ecc: 5 };
-/** Places where there may be a node when nobody says how many there are. */
+/** The number of default endpoints at which a node may be found when the cluster size is not specified. */
 export const DEFAULT_ENDPOINT_COUNT = Math.max(...Object.values(DEFAULT_NODES));
 
 export interface DefaultNode {
   readonly nodeId: NodeId;
   readonly clientListen: string;
   readonly controlListen: string;
-  /** Used in ecc mode only. */
+  /** The address of the data port, used in ecc mode only. */
   readonly dataListen: string;
   readonly httpListen: string;
   readonly redisListen: string;
@@ -34,7 +40,7 @@ export interface DefaultNode {
   readonly sentinelListen: string;
 }
 
-/** @param number 1..MAX_DEFAULT_NODES */
+/** @param number The node number, 1..MAX_DEFAULT_NODES. */
 export function defaultNode(number: number, basePort = BASE_PORT): DefaultNode {
   const at = (kind: number): string => `${HOST}:${basePort + kind + number}`;
   return {
@@ -49,7 +55,9 @@ export function defaultNode(number: number, basePort = BASE_PORT): DefaultNode {
   };
 }
 
-/** Where the ports of its cluster begin, if the node is in the place of its name; else undefined. */
+/**
+ * Returns the base port of the node's cluster if its address matches its id in the default layout, otherwise undefined.
+ */
 export function basePortOf(nodeId: string, clientAddress: string): number | undefined {
   const number = nodeNumberOf(nodeId);
   const port = Number(/:(\d+)$/.exec(clientAddress)?.[1]);
@@ -57,7 +65,7 @@ export function basePortOf(nodeId: string, clientAddress: string): number | unde
   return port - number;
 }
 
-/** The place whose node id this is, if it is one of the default layout. */
+/** Returns the node number of a node id of the default layout, or undefined for any other id. */
 export function nodeNumberOf(nodeId: string): number | undefined {
   const number = /^n([1-9][0-9]?)$/.exec(nodeId)?.[1];
   return number !== undefined && Number(number) <= MAX_DEFAULT_NODES ? Number(number) : undefined;
@@ -70,12 +78,12 @@ export function defaultFounders(nodes: number, basePort = BASE_PORT): readonly F
   });
 }
 
-/** Where a client looks for a cluster when nobody tells it: one of either mode. */
+/** Returns the endpoints at which a client looks for a cluster of either mode when it is given none. */
 export function defaultEndpoints(basePort = BASE_PORT): readonly string[] {
   return Array.from({ length: DEFAULT_ENDPOINT_COUNT }, (_, i) => defaultNode(i + 1, basePort).clientListen);
 }
 
-/** Holds the data folders of the nodes of a cluster. */
+/** Returns the directory that contains the data directories of a cluster's nodes. */
 export function defaultClusterFolder(basePort = BASE_PORT): string {
   return basePort === BASE_PORT ? '.dcache' : `.dcache/${basePort}`;
 }
@@ -85,18 +93,21 @@ export function defaultDataFolder(mode: Mode, nodeId: string, basePort = BASE_PO
 }
 
 /**
- * Their number stays as it is for life, and a place is what moves to a node that is added. With so many the cluster can grow tenfold until a
- * node has two places. Each group costs some memory at its holders, and requests that come together are coded and sent in as many parts.
+ * The number of groups per node in a new cluster. The number of groups is fixed for the life of the cluster, and a
+ * shard position is the unit that moves to an added node. With this many, the cluster can grow tenfold before a node is
+ * down to two positions. Each group costs its holders some memory, and requests that arrive together are encoded and
+ * sent in one part per group.
  */
 export const GROUPS_PER_NODE = 4;
 
 /**
- * The groups of a new cluster: each begins one node further, so that every node holds every position equally often and parity is spread
- * evenly (RAID 5 rather than RAID 4). So each has the same share, and there is room for as much as all hold together.
+ * Returns the holders of a new cluster's groups, by group and position: group g has position i on node (g + i) mod N of
+ * the N nodes.
  *
- * Holders by group and position: group g has position i on node (g + i) mod N of the N nodes.
+ * Each group starts one node further, so every node holds every position equally often and parity is spread evenly
+ * (RAID 5 rather than RAID 4). All nodes therefore have the same share, and their combined memory is usable.
  *
- * @param nodes at least k + m different ones
+ * @param nodes At least k + m distinct nodes.
  */
 export function defaultGroups(
   nodes: readonly NodeId[],
@@ -110,7 +121,7 @@ export function defaultGroups(
   return Array.from({ length: perNode }, () => once).flat();
 }
 
-/** By character code, so that every machine has the same order. Copied. */
+/** Returns a copy sorted by character code, so that every machine has the same order. */
 export function sortedNodeIds<Id extends string>(nodeIds: readonly Id[]): Id[] {
   return [...nodeIds].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
 }

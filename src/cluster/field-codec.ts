@@ -1,4 +1,7 @@
-/** Fields that the formats of the cluster room share. Everything read throws MalformedBytes when it is not what it should be. */
+/**
+ * This module encodes the fields that the formats of the cluster module share. Every reader throws MalformedBytes on
+ * invalid input.
+ */
 import { MalformedBytes, type ByteReader } from '../base/byte-reader.js';
 import type { ByteWriter } from '../base/byte-writer.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../base/ids.js';
@@ -32,14 +35,14 @@ export function readMember(reader: ByteReader): GroupMember {
   return { nodeId: readNodeId(reader), incarnation: readIncarnation(reader) };
 }
 
-/** A byte that is 0 or 1. */
+/** Reads a byte that must be 0 or 1. */
 export function readFlag(reader: ByteReader, what: string): boolean {
   const flag = reader.uint8();
   if (flag > 1) throw new MalformedBytes(`${what} is ${flag}, neither 0 nor 1`);
   return flag === 1;
 }
 
-/** Their number, then each. */
+/** Writes the length of the list, followed by its items. */
 export function writeList<T>(writer: ByteWriter, list: readonly T[], write: (item: T) => void): void {
   writer.varint(list.length);
   for (const item of list) write(item);
@@ -52,7 +55,7 @@ export function readList<T>(reader: ByteReader, read: () => T): T[] {
   return Array.from({ length: count }, read);
 }
 
-/** @param newest the newest format that is known; `oldest` by default */
+/** @param newest The newest supported format; `oldest` by default. */
 export function readFormat(reader: ByteReader, what: string, oldest: number, newest = oldest): number {
   const format = reader.uint8();
   if (format >= oldest && format <= newest) return format;

@@ -1,34 +1,35 @@
 /**
- * Whether the nodes of a cluster have everything that they should, and how far each is on its way there: from what they report of
- * themselves, for both modes. Pure.
+ * This module determines from the nodes' own reports whether a cluster is fully redundant, and how far each node has
+ * caught up. It covers both modes and is pure.
  */
 import { MAX_VOTERS } from './membership/membership-plan.js';
 import type { MapReport } from './map/map-report.js';
 
-/** What is read of the report of a node. */
+/** The part of a node's report that this module reads. */
 export interface ReportedNode {
   readonly nodeId: string;
   readonly up: boolean;
-  /** Empty when the node serves. */
+  /** The reason why the node is not serving, or empty if it is. */
   readonly notServing: string;
   readonly role: string;
   readonly applied: number;
-  /** Nodes that vote, as far as it knows. */
+  /** The number of voters, as far as the node knows. */
   readonly clusterSize: number;
-  /** Undefined in raft mode, and for a node that is not up. */
+  /** The node's state in ecc mode. It is undefined in raft mode and for a node that is down. */
   readonly ecc: { readonly incarnation: number } | undefined;
 }
 
 export interface ReportedCluster {
   readonly nodes: readonly ReportedNode[];
-  /** Undefined in raft mode. */
+  /** The cluster map, or undefined in raft mode. */
   readonly map: MapReport | undefined;
 }
 
 /**
- * All nodes have what they should, one leads, and in ecc mode every holder leads its own partition.
+ * Returns whether all nodes have caught up, there is a leader, and in ecc mode every data holder is the primary of its
+ * own partition.
  *
- * @param index raft mode: as isBack has it
+ * @param index In raft mode, the index to reach, as for isBack.
  */
 export function isFullyRedundant(cluster: ReportedCluster | undefined, index = 0): boolean {
   if (cluster === undefined) return false;
@@ -38,23 +39,23 @@ export function isFullyRedundant(cluster: ReportedCluster | undefined, index = 0
   return map === undefined || (noNodeIsMissing(cluster, map) && nodes.every(({ nodeId }) => leadsItsOwn(map, nodeId)));
 }
 
-/** Raft mode: the largest index that any node knew to be committed. */
+/** Returns the largest index that any node knew to be committed, in raft mode. */
 export function committedIn(cluster: { readonly nodes: readonly { readonly commit: number }[] } | undefined): number {
   return Math.max(0, ...(cluster?.nodes ?? []).map(({ commit }) => commit));
 }
 
 /**
- * Whether the node has everything that it should: in ecc mode it is in sync in all its groups, in raft mode it votes and has applied
- * what there was.
+ * Returns whether the node has caught up. In ecc mode it must be in sync in all its groups; in raft mode it must be a
+ * voter and have applied the log up to `index`.
  *
- * @param index raft mode: up to where
+ * @param index In raft mode, the index that the node must have applied.
  */
 export function isBack(cluster: ReportedCluster, node: ReportedNode, index = 0): boolean {
   const { done, total } = rejoinProgress(cluster, node, index);
   return done === total;
 }
 
-/** How much of its way back the node has behind it, in steps. */
+/** Returns how many of its rejoin steps the node has completed. */
 export function rejoinProgress(
   { map }: ReportedCluster,
   node: ReportedNode,
@@ -70,19 +71,22 @@ export function rejoinProgress(
   return { done: (isThere ? 1 : 0) + own.length, total: 1 + places.length };
 }
 
-/** Raft mode: whether it votes, or as many do as may. */
+/** Returns whether the node is a voter or the number of voters is at its maximum, in raft mode. */
 export function hasVote({ role, clusterSize }: ReportedNode): boolean {
   return role === 'leader' || role === 'follower' || (role === 'learner' && clusterSize >= MAX_VOTERS);
 }
 
-/** ecc mode: whether nobody acts for the node in any partition. */
+/** Returns whether no partition has an acting primary in place of this node, in ecc mode. */
 export function leadsItsOwn({ groups }: MapReport, nodeId: string): boolean {
   return groups.every(({ positions }) =>
     positions.every(({ holder, role, primary }) => holder !== nodeId || role === 'parity' || primary === nodeId),
   );
 }
 
-/** ecc mode: holders that the cluster has no such node of any more: taken out for good, and nobody has taken their places. */
+/**
+ * Returns the holders that were permanently removed from the cluster and whose shard positions no node has taken, in
+ * ecc mode.
+ */
 export function removedHolders({ nodes, map }: ReportedCluster): readonly string[] {
   const holders = (map?.groups ?? []).flatMap(({ positions }) => positions.map(({ holder }) => holder));
   const known = new Set(nodes.map(({ nodeId }) => nodeId));

@@ -1,38 +1,39 @@
 /**
- * Whether a cluster of ecc mode serves, how many more nodes it can lose, and which it is taking back: put together from the map and
- * from which process lives are up, in one way for status, logs and the node's own narration. Pure.
+ * This module derives whether an ecc-mode cluster is serving, how many more nodes it can lose, and which nodes are
+ * rejoining. It uses the map and the set of live incarnations, and is the single source for status output, logs and the
+ * node's own progress messages. It is pure.
  */
 import { assertNever } from '../base/assert.js';
 import { LOSS_NOTICES } from './map/cluster-map.js';
 import type { GroupReport, MapReport } from './map/map-report.js';
 
 export interface Attendance {
-  /** Nodes that the cluster has or is to have, and how many of them are up. */
+  /** The number of nodes that the cluster has or expects, and how many of them are up. */
   readonly nodes: number;
   readonly up: number;
-  /** Nodes whose votes decide: how many are up, and how many have to be. */
+  /** The number of voters that are up, and the number that must be. */
   readonly votersUp: number;
   readonly votersNeeded: number;
-  /** Whether this process life of the node is up. */
+  /** Returns whether this incarnation of the node is up. */
   readonly isUp: (nodeId: string, incarnation: number) => boolean;
-  /** Groups that have lost more than the code can bear, and wait for a decision. */
+  /** The groups that have lost more than the code tolerates, and await a decision. */
   readonly lostGroups: readonly number[];
-  /** Whole zones that may fail; left out where there is nothing to say of them. */
+  /** The number of entire zones that may fail. It is omitted when there is nothing to report about zones. */
   readonly zonesMayFail?: number | undefined;
 }
 
 export interface Recovering {
   readonly nodeId: string;
-  /** Groups that it is not in sync in yet, of those that it has a place in. */
+  /** The number of groups in which the node is not yet in sync, and the number in which it has a shard position. */
   readonly joining: number;
   readonly groups: number;
 }
 
 export type ServiceState =
-  /** The groups are created when this many nodes are there together, and the others have been waited for a little. */
+  /** The groups are created once `needed` nodes are up at the same time and the others have been awaited briefly. */
   | { readonly type: 'founding'; readonly nodes: number; readonly up: number; readonly needed: number }
   | { readonly type: 'too-few-nodes'; readonly nodes: number; readonly up: number; readonly needed: number }
-  /** Too few of those who held the data of these groups can come back. */
+  /** Too few of the nodes that held these groups' data can return. */
   | { readonly type: 'lost'; readonly groups: readonly number[] }
   /** Enough nodes are up, but in some groups too few of them have the data. */
   | { readonly type: 'out-of-sync'; readonly group: number; readonly inSync: number; readonly needed: number }
@@ -42,18 +43,21 @@ export type ServiceState =
       readonly mayFail: number;
       readonly zonesMayFail: number | undefined;
       readonly recovering: readonly Recovering[];
-      /** Nodes that are down and whose partitions others have yet to take over. */
+      /** The nodes that are down and whose partitions have not failed over yet. */
       readonly takingOver: readonly string[];
       readonly losses: readonly UnacknowledgedLoss[];
     };
 
-/** Groups whose last losses nobody has acknowledged, by what they were (LOSS_NOTICES). */
+/** The groups with one kind of unacknowledged loss (LOSS_NOTICES). */
 export interface UnacknowledgedLoss {
   readonly loss: string;
   readonly groups: readonly number[];
 }
 
-/** @param hasLeader whether the control side has a Raft leader. @param n nodes that the groups are created with. */
+/**
+ * @param hasLeader Whether the control plane has a Raft leader.
+ * @param n The number of nodes that the groups are created with.
+ */
 export function serviceState(map: MapReport, n: number, hasLeader: boolean, attendance: Attendance): ServiceState {
   const { nodes, up, votersUp, votersNeeded } = attendance;
   if (votersUp < votersNeeded) {
@@ -83,7 +87,7 @@ export function serviceState(map: MapReport, n: number, hasLeader: boolean, atte
   };
 }
 
-/** What nobody has acknowledged yet, the gravest first. */
+/** Returns the unacknowledged losses, most severe first. */
 export function unacknowledgedLosses({ groups }: MapReport): readonly UnacknowledgedLoss[] {
   return LOSS_NOTICES.toReversed().flatMap((loss) => {
     const ids = groups.filter((group) => group.loss === loss).map(({ id }) => id);
@@ -91,7 +95,7 @@ export function unacknowledgedLosses({ groups }: MapReport): readonly Unacknowle
   });
 }
 
-/** As neededMembers of the map itself. */
+/** Computes neededMembers from the report instead of the map. */
 function neededPositions({ positions }: GroupReport, k: number): number {
   return Math.min(k, positions.filter(({ state }) => state === 'in-sync').length);
 }
@@ -100,7 +104,7 @@ function inSyncAndUp({ positions }: GroupReport, { isUp }: Attendance): number {
   return positions.filter(({ state, holder, incarnation }) => state === 'in-sync' && isUp(holder, incarnation)).length;
 }
 
-/** Nodes that have begun to join some group. */
+/** Returns the nodes that have started to join some group. */
 function recoveringNodes({ groups }: MapReport): readonly Recovering[] {
   const places = groups.flatMap(({ positions }) => positions);
   const learners = new Set(places.filter(({ state }) => state === 'joining').map(({ holder }) => holder));
@@ -121,7 +125,7 @@ function deadPrimaries({ groups }: MapReport, { isUp }: Attendance): readonly st
   return [...new Set(dead)].sort();
 }
 
-/** "serving; 2 more nodes may fail" */
+/** Describes the state in words, such as "serving; 2 more nodes may fail". */
 export function describeService(state: ServiceState): string {
   switch (state.type) {
     case 'founding':
@@ -163,7 +167,7 @@ function describeLoss({ loss, groups }: UnacknowledgedLoss): string {
   return `all nodes were stopped, so the cache started empty (${hide})`;
 }
 
-/** "group 3", "groups 0, 1, 2" */
+/** Formats group ids as "group 3" or "groups 0, 1, 2". */
 function groupsInWords(groups: readonly number[]): string {
   return `${groups.length === 1 ? 'group' : 'groups'} ${groups.join(', ')}`;
 }

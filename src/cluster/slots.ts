@@ -1,6 +1,6 @@
 /**
- * Slots: where a key belongs. Computed exactly as Redis Cluster does (cluster specification, "Key distribution model" and
- * "Hash tags"), so that keys with the same {tag} are together and people can predict where a key is.
+ * This module maps keys to hash slots exactly as Redis Cluster does (cluster specification, "Key distribution model"
+ * and "Hash tags"). Keys with the same {tag} are therefore in the same hash slot, and users can predict where a key is.
  */
 import type { PartitionName } from './map/cluster-map.js';
 
@@ -9,14 +9,14 @@ export const SLOT_COUNT = 16_384;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
-/** CRC-16/XMODEM: polynomial 0x1021, initial value 0, nothing reflected. */
+/** The table for CRC-16/XMODEM: polynomial 0x1021, initial value 0, no reflection. */
 const CRC16_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8;
   for (let bit = 0; bit < 8; bit++) crc = (crc & 0x8000) === 0 ? crc << 1 : (crc << 1) ^ 0x1021;
   return crc & 0xffff;
 });
 
-/** CRC-16/XMODEM of bytes `from` to `to`, exclusive. */
+/** Returns the CRC-16/XMODEM of the bytes from `from` up to but excluding `to`. */
 export function crc16(bytes: Uint8Array, from = 0, to = bytes.length): number {
   let crc = 0;
   for (let i = from; i < to; i++) {
@@ -25,7 +25,10 @@ export function crc16(bytes: Uint8Array, from = 0, to = bytes.length): number {
   return crc;
 }
 
-/** 0..SLOT_COUNT-1. Of what is between the first `{` and the next `}` if that is not empty, else of the whole key. */
+/**
+ * Returns the key's slot, 0..SLOT_COUNT-1. It hashes the bytes between the first `{` and the next `}` if there are any,
+ * otherwise the whole key.
+ */
 export function slotOf(key: Uint8Array): number {
   const open = key.indexOf(OPEN_BRACE);
   const close = open < 0 ? -1 : key.indexOf(CLOSE_BRACE, open + 1);
@@ -33,23 +36,24 @@ export function slotOf(key: Uint8Array): number {
   return (tagged ? crc16(key, open + 1, close) : crc16(key)) % SLOT_COUNT;
 }
 
-/** Number of the partition of a slot: slots are split evenly, in order, among as many as there are. */
+/** Returns the partition number of a slot. Slots are split evenly and in order among the partitions. */
 export function partitionNumber(slot: number, partitions: number): number {
   return Math.floor((slot * partitions) / SLOT_COUNT);
 }
 
 /**
- * The partition of a slot, of `groups` × `k`: those of a group have numbers that follow each other.
+ * Returns which of the `groups` × `k` partitions a slot belongs to. The partitions of a group have consecutive numbers.
  *
- * @param slot 0..SLOT_COUNT-1
- * @param groups from 1; @param k data positions of a group, from 1
+ * @param slot The slot, 0..SLOT_COUNT-1.
+ * @param groups The number of groups, at least 1.
+ * @param k The number of data positions in a group, at least 1.
  */
 export function partitionOfSlot(slot: number, groups: number, k: number): PartitionName {
   const partition = partitionNumber(slot, groups * k);
   return { group: Math.floor(partition / k), position: partition % k };
 }
 
-/** The slots of a partition, both ends included; the inverse of {@link partitionOfSlot}. */
+/** Returns the inclusive slot range of a partition; the inverse of {@link partitionOfSlot}. */
 export function slotRange(
   partition: PartitionName,
   groups: number,

@@ -1,10 +1,14 @@
-/** What the control side tells the data side, and people, about this node's place in the cluster. Plain data. */
+/**
+ * This module defines the plain data through which the control plane reports this node's state in the cluster to the
+ * data plane and to operators.
+ */
 import type { ClusterId, NodeId } from '../base/ids.js';
 import type { Member, Persist } from './membership/members.js';
 
 /**
- * `starting`: looking for the other nodes. `joining`: asking an existing cluster for a place. `learner`: receives
- * everything, does not vote yet. `removed`: the cluster has taken this node out for good.
+ * The role of a node. `starting` means that it is looking for the other nodes, and `joining` that it is asking an
+ * existing cluster for admission. A `learner` receives everything but does not vote yet. `removed` means that the
+ * cluster has permanently removed the node.
  */
 export type NodeRole =
   | 'starting'
@@ -18,36 +22,36 @@ export type NodeRole =
 
 export interface ClusterView {
   readonly nodeId: NodeId;
-  /** 0 while the node has no place in a cluster. */
+  /** The Raft id, or 0 while the node has not been admitted to a cluster. */
   readonly raftId: number;
   readonly clusterId: ClusterId | undefined;
   readonly role: NodeRole;
   readonly term: number;
-  /** Raft id of the leader, 0 if none is known. */
+  /** The leader's Raft id, or 0 if none is known. */
   readonly leader: number;
   readonly members: readonly Member[];
-  /** Raft ids that vote. */
+  /** The Raft ids of the voters. */
   readonly voters: readonly number[];
   /**
-   * Nodes whose votes decide: the voters, or the first members while there is no cluster yet. In ecc mode all nodes, where fewer of those may
-   * fail.
+   * The number of nodes that count towards availability: the voters, or the founders while there is no cluster yet. In
+   * ecc mode it is all nodes, if those tolerate fewer failures.
    */
   readonly size: number;
-  /** How many of them have to be up: a majority, or of all nodes k. */
+  /** How many of those nodes must be up: a majority, or k if all nodes are counted. */
   readonly needed: number;
-  /** How many of them are up as far as this node can tell, itself included. */
+  /** How many of those nodes are up as far as this node can tell, including itself. */
   readonly up: number;
-  /** Node ids of those that are not. */
+  /** The ids of the counted nodes that are down. */
   readonly missing: readonly string[];
-  /** Of the forms that the cluster writes; see cluster-version.ts. */
+  /** The version of the formats that the cluster writes; see cluster-version.ts. */
   readonly clusterVersion: number;
-  /** Which events of keys are published (members.ts). */
+  /** The keyspace events that are published (members.ts). */
   readonly keyEvents?: string | undefined;
-  /** What `cluster persist` has set, if it has. */
+  /** The setting made by `cluster persist`, if any. */
   readonly persist?: Persist | undefined;
-  /** Node ids of members that keep it from rising to the newest that this release knows. */
+  /** The ids of the members that keep the cluster version below the newest one that this release supports. */
   readonly heldBackBy: readonly string[];
-  /** Where clients of Redis Cluster find the members that have said so. */
+  /** The Redis Cluster addresses of the members that have reported one. */
   readonly redisClusterAddresses: readonly NodeAddress[];
 }
 
@@ -56,7 +60,10 @@ export interface NodeAddress {
   readonly address: string;
 }
 
-/** Whether both say the same. Members are compared as the list that they are in: it is made anew when one changes. */
+/**
+ * Returns whether two views are equal. Member lists are compared by identity, because the list is recreated whenever a
+ * member changes.
+ */
 export function sameView(a: ClusterView, b: ClusterView): boolean {
   return (
     a.role === b.role &&
@@ -91,7 +98,7 @@ export function majorityOf(count: number): number {
   return Math.floor(count / 2) + 1;
 }
 
-/** "1 of 3 up, 2 needed" */
+/** Describes a shortage of nodes, such as "1 of 3 nodes up, 2 needed". */
 export function describeShortage(view: ClusterView): string {
   return `${view.up} of ${view.size} nodes up, ${view.needed} needed`;
 }

@@ -1,26 +1,31 @@
 /**
- * Makes a dictionary of what many values have in common. Nothing gets into it that fewer than {@link MIN_VALUES} different values have: 8 bytes at
- * a time are looked at, so no token, address or name of one user can be in it, whole or in parts of that length.
+ * This module trains a dictionary from the content that many values share. It includes nothing that occurs in fewer
+ * than {@link MIN_VALUES} different values. It examines 8 bytes at a time, so the dictionary cannot contain one user's
+ * token, address or name, whole or in parts of that length.
  *
- * As in COVER (Liao, Petri, Moffat, Wirth, "Effective construction of relative Lempel-Ziv dictionaries", WWW 2016), pieces are chosen one after the
- * other, each for what it has that is common and not in the dictionary yet. Takes about a second for some megabytes: not for the main thread.
+ * As in COVER (Liao, Petri, Moffat, Wirth, "Effective construction of relative Lempel-Ziv dictionaries", WWW 2016),
+ * pieces are chosen greedily, each for its common content that the dictionary does not cover yet. Training takes about
+ * a second for a few megabytes, so it must not run on the main thread.
  */
 const GRAM_BYTES = 8;
 export const MIN_VALUES = 10;
-/** A piece is no longer, so that one that is long does not come first for one good part. */
+/** The maximum length of a piece, so that a long piece does not rank first because of one good part. */
 const MOST_PIECE_BYTES = 512;
-/** A match costs three bytes: shorter pieces gain nothing. */
+/** The minimum length of a piece. A match costs three bytes, so shorter pieces gain nothing. */
 const LEAST_PIECE_BYTES = 12;
 const MOST_SIEVE_BITS = 22;
 
-/** A part of a value of which every 8 bytes are common. */
+/** A part of a value in which every 8-byte sequence is common. */
 interface Piece {
   readonly value: Uint8Array;
   readonly from: number;
   readonly end: number;
 }
 
-/** The likeliest bytes come last. Empty if the values have nothing in common. @param values that differ; of equal ones each counts */
+/**
+ * Returns a dictionary with the most likely bytes last. It is empty if the values have nothing in common.
+ * @param values Distinct values; duplicates would each be counted.
+ */
 export function trainDictionary(values: readonly Uint8Array[], mostBytes: number): Uint8Array<ArrayBuffer> {
   const grams = commonGrams(values);
   const chosen = choose(piecesOf(values, grams), grams, mostBytes);
@@ -59,15 +64,21 @@ function hashOf(low: number, high: number): number {
   return Math.imul(hash, 0x2c1b3c6d) >>> 0;
 }
 
-/** Counts values by hash: what is rare there is rare. What is common there may share its hash with others. */
+/**
+ * A prefilter that counts values by hash. A sequence that is rare here is truly rare, while one that appears common may
+ * only share its hash with others.
+ */
 class Sieve {
   private readonly shift: number;
   private readonly counts: Uint8Array;
   private readonly last: Int32Array;
-  /** How many hashes are common, at most. */
+  /** An upper bound on the number of common hashes. */
   common = 0;
 
-  /** @param bytes to be looked at: for few of them a small one does, and to clear a large one takes longer than to fill it */
+  /**
+   * @param bytes The size of the input. A small sieve suffices for a small input, and clearing a large one takes longer
+   *   than filling it.
+   */
   constructor(bytes: number) {
     const bits = Math.min(MOST_SIEVE_BITS, Math.ceil(Math.log2(4 * bytes + 2)));
     this.shift = 32 - bits;
@@ -87,11 +98,11 @@ class Sieve {
   }
 }
 
-/** In how many values each 8 bytes are, exactly. */
+/** Counts exactly how many values contain each 8-byte sequence. */
 class GramTable {
   private low: Int32Array;
   private high: Int32Array;
-  /** 0: the slot is free. */
+  /** A count of 0 marks a free slot. */
   private counts: Uint32Array;
   private last: Int32Array;
   private used = 0;
@@ -117,7 +128,10 @@ class GramTable {
     this.counts[slot]!++;
   }
 
-  /** In how many values; 0 for less than are needed, and when it has been covered. */
+  /**
+   * Returns the number of values that contain the gram, or 0 if that is below the minimum or the gram is already
+   * covered.
+   */
   countOf(low: number, high: number): number {
     const count = this.counts[this.slotOf(low, high)]!;
     return count >= MIN_VALUES ? count : 0;
@@ -155,7 +169,7 @@ class GramTable {
   }
 }
 
-/** All parts of values in which everything is common; equal ones once. */
+/** Returns the distinct parts of the values that consist only of common sequences. */
 function piecesOf(values: readonly Uint8Array[], grams: GramTable): Piece[] {
   const pieces = new Map<string, Piece>();
   const keep = (value: Uint8Array, from: number, end: number): void => {
@@ -181,14 +195,14 @@ function piecesOf(values: readonly Uint8Array[], grams: GramTable): Piece[] {
   return [...pieces.values()];
 }
 
-/** What a piece would add to the dictionary, a byte. */
+/** Returns the benefit per byte of adding a piece to the dictionary. */
 function worthOf({ value, from, end }: Piece, grams: GramTable): number {
   let sum = 0;
   eachGram(value.subarray(from, end), (low, high) => (sum += grams.countOf(low, high)));
   return sum / (end - from);
 }
 
-/** The best first. What they have in common with better ones counts nothing any more. */
+/** Chooses pieces, best first. Content that a piece shares with better ones no longer counts. */
 function choose(pieces: readonly Piece[], grams: GramTable, mostBytes: number): Piece[] {
   const queue = new Queue(pieces.map((piece) => ({ piece, worth: worthOf(piece, grams) })));
   const chosen: Piece[] = [];
@@ -215,7 +229,7 @@ interface Rated {
   readonly worth: number;
 }
 
-/** A binary heap, the largest worth on top. */
+/** A binary max-heap ordered by worth. */
 class Queue {
   private readonly heap: Rated[];
 

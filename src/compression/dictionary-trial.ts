@@ -1,18 +1,21 @@
-/** Whether a new dictionary is worth having: made from one half of some values, and tried on the other. */
+/**
+ * This module evaluates whether a new dictionary is worthwhile. It trains the dictionary on one half of a sample and
+ * tests it on the other.
+ */
 import { trainDictionary } from './dictionary-trainer.js';
 import { ValuePacker } from './value-packer.js';
 
 export interface TrialJob {
-  /** Values of the cluster, chosen at random. */
+  /** A random sample of the cluster's values. */
   readonly values: readonly Uint8Array[];
-  /** That is in use; undefined: none. */
+  /** The dictionary in use, or undefined if there is none. */
   readonly present: Uint8Array | undefined;
   readonly mostBytes: number;
 }
 
 export interface Trial {
   readonly dictionary: Uint8Array<ArrayBuffer>;
-  /** What values keep of their length, with the new dictionary and with the present one. */
+  /** The compressed size as a share of the original, with the new dictionary and with the current one. */
   readonly share: number;
   readonly presentShare: number;
 }

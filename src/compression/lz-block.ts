@@ -1,34 +1,42 @@
 /**
- * The block format of LZ4, with a dictionary that matches may reach back into: what `value-packer.ts` packs values with. Written here, since no
- * package installs without a download, works at once, and keeps a dictionary prepared between two calls.
+ * This module implements the LZ4 block format with a dictionary that matches may refer back into. `value-packer.ts`
+ * compresses values with it. It is implemented here because no package installs without a download, works
+ * synchronously, and keeps a dictionary prepared between calls.
  *
- *   block    := sequence* last         literals, then a match: so many bytes from so far back
+ *   block    := sequence* last         literals, then a match: a length and a backward offset
  *   sequence := literals:4 | match:4 (bits)  [more literals]  literals  offset (2 bytes, little-endian)  [more match]
  *   last     := a sequence that ends with its literals
  *
- * A match is 4 bytes at least, and may begin in the dictionary and go on at the beginning of the value. Lengths of 15 go on in further bytes, each
- * of which is added, until one is below 255. The last 5 bytes are literals, and no match begins in the last 12.
+ * A match is at least 4 bytes long, and may start in the dictionary and continue at the start of the value. A length of
+ * 15 continues in further bytes, which are added up until one is below 255. The last 5 bytes are literals, and no match
+ * starts in the last 12.
  */
 import { MalformedBytes } from '../base/byte-reader.js';
 
 const MIN_MATCH = 4;
 const LAST_LITERALS = 5;
-/** No match begins so near to the end. */
+/** No match starts within this many bytes of the end. */
 const MATCH_MARGIN = 12;
 const MOST_OFFSET = 65_535;
-/** More lies out of reach of the first byte of a value. */
+/** The maximum dictionary size. Anything more would be out of reach of the first byte of a value. */
 export const MAX_DICTIONARY_BYTES = MOST_OFFSET;
 
 const DICTIONARY_HASH_BITS = 15;
 const VALUE_HASH_BITS = 12;
-/** A match in the value is taken at once if it is so long; else the dictionary may have a longer one. */
+/**
+ * A match of this length within the value is accepted immediately. For a shorter one, the dictionary may have a longer
+ * match.
+ */
 const GOOD_MATCH = 16;
-/** After so many places without a match, every second one is looked at, and so on: what does not compress costs little. */
+/**
+ * After 2^PATIENCE_BITS positions without a match, only every second position is examined, and so on. Incompressible
+ * data therefore costs little.
+ */
 const PATIENCE_BITS = 5;
-/** Below this a loop is faster than the call into the engine. */
+/** Below this length, a loop copies faster than a call into the engine. */
 const COPY_BY_LOOP = 32;
 
-/** Largest block that `value` can become. */
+/** Returns the size of the largest block that a value of this length can produce. */
 export function maxBlockBytes(valueBytes: number): number {
   return valueBytes + Math.ceil(valueBytes / 255) + 16;
 }
@@ -41,10 +49,13 @@ function wordAt(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }
 
-/** Bytes that values are expected to have parts of; the likeliest last, where matches reach them longest. Prepared once. */
+/**
+ * A dictionary that has been indexed once for matching. It holds bytes that values are expected to share, with the most
+ * likely ones last, where they stay in reach of matches longest.
+ */
 export class PreparedDictionary {
   readonly bytes: Uint8Array;
-  /** Place behind the last four bytes of that hash; 0: none. */
+  /** For each hash, the offset after the last four bytes that have it, or 0 if there are none. */
   readonly places = new Uint16Array(1 << DICTIONARY_HASH_BITS);
 
   constructor(bytes: Uint8Array) {
@@ -55,11 +66,17 @@ export class PreparedDictionary {
   }
 }
 
-/** One for all calls, since they end before the next one begins. Places are counted on from call to call: old ones are too low to count. */
+/**
+ * The hash table of recent positions, shared by all calls because they never overlap. Positions keep increasing across
+ * calls, so stale entries are too low to match.
+ */
 const recent = new Int32Array(1 << VALUE_HASH_BITS);
 let base = 1;
 
-/** Writes the block of `value` to `target`, which has room for {@link maxBlockBytes}, from `start` on; returns where it ends. */
+/**
+ * Writes the block for `value` to `target` at `start`, and returns its end offset. `target` must have space for
+ * {@link maxBlockBytes}.
+ */
 export function writeBlock(
   value: Uint8Array,
   { bytes: dictionary, places }: PreparedDictionary,
@@ -150,8 +167,8 @@ function writeRest(target: Uint8Array, at: number, length: number): number {
 }
 
 /**
- * Reads the block that lies in `source` from `start` to `end` into all of `target`. Throws MalformedBytes if it is no block of so many bytes; then
- * some of `target` has been written.
+ * Decompresses the block in `source` from `start` to `end`, filling all of `target`. Throws MalformedBytes if it is not
+ * a valid block of that length, in which case `target` is partly written.
  */
 export function readBlock(
   source: Uint8Array,

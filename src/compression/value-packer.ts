@@ -1,24 +1,24 @@
 /**
- * Values as they are stored where they have much in common with others:
+ * This module compresses values that have much in common with others. The stored form is:
  *
  *   packed := number of the dictionary, length of the value   (varints)   block (lz-block.ts)
  *
- * What would gain little stays as it is. Reading needs every dictionary with which something is packed: who may forget one, and when, says
- * docs/internals/replication.md (I20 to I22).
+ * A value that would gain little stays uncompressed. Reading needs every dictionary that some value is compressed with;
+ * docs/internals/replication.md (I20 to I22) specifies when a node may drop one.
  */
 import { MalformedBytes } from '../base/byte-reader.js';
 import { InvariantViolation } from '../base/assert.js';
 import { maxBlockBytes, PreparedDictionary, readBlock, writeBlock } from './lz-block.js';
 
-/** Shorter values gain nothing beside their record. */
+/** The minimum length to compress. For shorter values the gain is negligible next to the record overhead. */
 const LEAST_BYTES = 64;
-/** Longer ones would hold up others. */
+/** The maximum length to compress. Longer values would delay other requests. */
 export const MAX_PACKED_VALUE_BYTES = 64 * 1024;
-/** A value that keeps more than this of its length stays as it is. */
+/** A value stays uncompressed if its compressed form exceeds this share of its length. */
 const MOST_SHARE = 0.9;
 const HEADER_BYTES = 8;
 
-/** A dictionary by its number, which is never given to another one. */
+/** A dictionary with its number, which is never reused. */
 export interface NumberedDictionary {
   readonly number: number;
   readonly bytes: Uint8Array;
@@ -29,17 +29,20 @@ export class ValuePacker {
   private openNumber = 0;
   private scratch = new Uint8Array(4096);
 
-  /** With which values are packed now; 0: with none. */
+  /** The number of the dictionary that values are currently compressed with, or 0 if there is none. */
   get number(): number {
     return this.openNumber;
   }
 
-  /** There are others, with which something may still be packed. */
+  /** Whether there are closed dictionaries, which some values may still be compressed with. */
   get hasClosed(): boolean {
     return this.dictionaries.size > (this.openNumber === 0 ? 0 : 1);
   }
 
-  /** Knows these as well from now on. @param open number of the one to pack with; 0: none */
+  /**
+   * Adds these dictionaries to the known ones.
+   * @param open The number of the dictionary to compress with, or 0 for none.
+   */
   take(dictionaries: readonly NumberedDictionary[], open: number): void {
     for (const { number, bytes } of dictionaries) {
       if (!this.dictionaries.has(number)) this.dictionaries.set(number, new PreparedDictionary(bytes));
@@ -47,14 +50,16 @@ export class ValuePacker {
     this.openNumber = open;
   }
 
-  /** Nothing that will ever be read here is packed with others than these. */
+  /**
+   * Drops all other dictionaries. The caller guarantees that nothing that will be read here is compressed with them.
+   */
   keepOnly(numbers: ReadonlySet<number>): void {
     for (const number of this.dictionaries.keys()) if (!numbers.has(number)) this.dictionaries.delete(number);
   }
 
   /**
-   * In memory of its own; undefined where the value is better left as it is.
-   * @param mostBytes that it may take then: what fits a record
+   * Returns the compressed value in its own memory, or undefined if the value is better left uncompressed.
+   * @param mostBytes The maximum compressed size, which is what fits in a record.
    */
   pack(value: Uint8Array, mostBytes: number): Uint8Array | undefined {
     const dictionary = this.dictionaries.get(this.openNumber);
@@ -72,7 +77,10 @@ export class ValuePacker {
     return end > Math.min(mostBytes, length * MOST_SHARE) ? undefined : scratch.slice(0, end);
   }
 
-  /** The value that is packed in `bytes` from `start` to `end`, in memory of its own. Throws MalformedBytes if there is none. */
+  /**
+   * Decompresses the value in `bytes` from `start` to `end` into its own memory. Throws MalformedBytes on invalid
+   * input.
+   */
   unpack(bytes: Uint8Array, start: number, end: number): Uint8Array<ArrayBuffer> {
     const dictionary = this.dictionaries.get(readVarint(bytes, start));
     if (dictionary === undefined) {
@@ -86,24 +94,27 @@ export class ValuePacker {
   }
 }
 
-/** By its length alone. */
+/** Returns whether a value is worth compressing, judging by its length alone. */
 export function isWorthPacking(valueBytes: number): boolean {
   return valueBytes >= LEAST_BYTES && valueBytes <= MAX_PACKED_VALUE_BYTES;
 }
 
-/** With which dictionary the value is packed that begins at `start`. */
+/** Returns the dictionary number of the compressed value at `start`. */
 export function dictionaryOf(bytes: Uint8Array, start: number): number {
   return readVarint(bytes, start);
 }
 
-/** Length of the value that is packed there. Throws MalformedBytes for more than is ever packed. */
+/**
+ * Returns the uncompressed length of the value at `start`. Throws MalformedBytes if it exceeds the maximum that is ever
+ * compressed.
+ */
 export function packedLength(bytes: Uint8Array, start: number): number {
   const length = readVarint(bytes, afterVarint(bytes, start));
   if (length > MAX_PACKED_VALUE_BYTES) throw new MalformedBytes(`a packed value of ${length} bytes`);
   return length;
 }
 
-/** By their first bytes: gzip, zlib, zstd, LZ4, PNG, JPEG, ZIP, GIF, WebP and other RIFF. */
+/** The magic numbers of already compressed formats: gzip, zlib, zstd, LZ4, PNG, JPEG, ZIP, GIF, WebP and other RIFF. */
 const PACKED_ALREADY: readonly (readonly number[])[] = [
   [0x1f, 0x8b],
   [0x78, 0x01],

@@ -1,8 +1,11 @@
-/** Folders that a power cut does not take away: fsync(2) of a file does not flush its entry in its folder, nor that of the folder in the next one. */
+/**
+ * This module creates directories that survive a power failure. fsync(2) of a file flushes neither its directory entry
+ * nor the directory's entry in its parent.
+ */
 import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
-/** Flushes the entries of a folder. */
+/** Flushes the entries of a directory. */
 export function syncFolder(folder: string): void {
   const fd = openSync(folder, 'r');
   try {
@@ -12,10 +15,13 @@ export function syncFolder(folder: string): void {
   }
 }
 
-/** Who may make folders in one need not be allowed to read it; and not every file system has this for folders. */
+/**
+ * The errors to ignore when flushing a directory. Permission to create subdirectories does not imply permission to
+ * read, and not every file system can flush directories.
+ */
 const MAY_FAIL: ReadonlySet<unknown> = new Set(['EACCES', 'EPERM', 'EINVAL']);
 
-/** Makes a folder, and those above it, where they are missing. */
+/** Durably creates a directory and any missing parents. */
 export function makeDurableFolder(folder: string): void {
   const first = mkdirSync(folder, { recursive: true });
   if (first === undefined) return;

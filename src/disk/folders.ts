@@ -1,4 +1,4 @@
-/** Asynchronous operations on directories that the files of a node have in common. */
+/** This module provides the asynchronous directory operations that a node's files share. */
 import { open, readdir } from 'node:fs/promises';
 
 /** Makes the creation, renaming and removal of the directory's entries durable. */
@@ -7,7 +7,7 @@ export async function syncFolder(path: string): Promise<void> {
   await folder.sync().finally(() => folder.close());
 }
 
-/** Returns no names for a directory that does not exist. */
+/** Lists a directory. Returns no names if it does not exist. */
 export function namesIn(path: string): Promise<readonly string[]> {
   return readdir(path).catch((error: unknown) => {
     if (hasCode(error, 'ENOENT')) return [];

@@ -32,14 +32,14 @@ export class SetAsideFolder {
     return (await namesIn(this.path)).some(isPending);
   }
 
-  /** Removes what is pending, also from earlier starts. */
+  /** Removes the pending files, including those from earlier starts. */
   async release(): Promise<void> {
     const names = await namesIn(this.path);
     for (const name of names.filter(isPending)) await rm(join(this.path, name), { recursive: true, force: true });
     if (names.length > 0 && names.every(isPending)) await rmdir(this.path);
   }
 
-  /** Gives what is pending a permanent name, and returns those directories. */
+  /** Gives the pending directories permanent names and returns them. */
   async keep(): Promise<readonly string[]> {
     const kept: string[] = [];
     for (const name of (await namesIn(this.path)).filter(isPending)) {

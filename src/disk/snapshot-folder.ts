@@ -1,6 +1,7 @@
 /**
- * Snapshot files in a folder. A file is written under an unfinished name, flushed, renamed, and the folder flushed: so a
- * name without that suffix is always a whole file, and a crash leaves at most unfinished ones, which are removed at start.
+ * This module manages the snapshot files in a directory. A file is written under a temporary suffix, flushed and
+ * renamed, and then the directory is flushed. A name without that suffix is therefore always a complete file, and a
+ * crash leaves at most unfinished files, which are removed at startup.
  */
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -20,7 +21,7 @@ import { namesIn, syncFolder } from './folders.js';
 const UNFINISHED = '.unfinished';
 const READ_BYTES = 256 * 1024;
 
-/** Where the snapshots of a node are. */
+/** Returns the directory of a node's snapshots. */
 export function snapshotFolder(dataFolder: string): string {
   return join(dataFolder, 'snapshots');
 }
@@ -28,7 +29,7 @@ export function snapshotFolder(dataFolder: string): string {
 export class SnapshotFolder implements SnapshotFiles {
   private readonly folder: string;
 
-  /** @param folder made when it is first needed. */
+  /** @param folder The directory, which is created when it is first needed. */
   constructor(folder: string) {
     this.folder = folder;
   }
@@ -75,7 +76,7 @@ export class SnapshotFolder implements SnapshotFiles {
     await Promise.all(gone.map((name) => rm(join(this.folder, name), { force: true })));
   }
 
-  /** Removes what a crash left behind. Before anything else is done with the folder. */
+  /** Removes the files that a crash left unfinished. Call it before any other use of the directory. */
   async removeUnfinished(): Promise<void> {
     const present = await namesIn(this.folder);
     const left = present.filter((name) => name.endsWith(UNFINISHED));

@@ -1,7 +1,8 @@
 /**
- * The folder in which a node of ecc mode has its values: an image of each group (replication/image-codec.ts) and the files of its journal
- * (replication/journal-codec.ts), which only its owner may read. An image has its name only once it is whole and flushed, so a stop that is cut short
- * leaves the groups that were done.
+ * This module manages the directory in which an ecc-mode node stores its values: an image of each group
+ * (replication/image-codec.ts) and the journal files (replication/journal-codec.ts), readable only by their owner. An
+ * image gets its final name only once it is complete and flushed, so an interrupted shutdown leaves the groups that
+ * were finished.
  */
 import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, write } from 'node:fs';
 import { mkdir, open, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
@@ -14,29 +15,35 @@ import { hasCode, namesIn, syncFolder } from './folders.js';
 import { freeBytesIn } from './free-space.js';
 
 const UNFINISHED = 'unfinished';
-/** Steps of one turn: some MiB. */
+/** The number of steps per event-loop iteration, which amounts to a few MiB. */
 const AT_ONCE = 32;
-/** Of one call to the system. */
+/** The number of bytes per system call. */
 const BATCH_BYTES = 2 * 1024 * 1024;
-/** So much of an image is flushed at a time: the journal's flushes wait behind whatever the file system has to write. */
+/**
+ * An image is flushed after every this many bytes, because the journal's flushes wait behind whatever the file system
+ * still has to write.
+ */
 const UNFLUSHED_BYTES = 8 * BATCH_BYTES;
 /** Makes a write and its flush one call to the thread pool. On macOS the flag leaves the drive's cache unflushed, and `datasync` does not. */
 const FLUSHED = process.platform === 'linux' ? constants.O_DSYNC : undefined;
 
-/** Behind a small frame that makes the file longer: the flushes of the next ones then change nothing that the file system has to note. */
+/**
+ * The zeros written after a small frame that extends the file, so that flushing the next frames changes no file system
+ * metadata.
+ */
 const ZEROS_AHEAD_BYTES = DISK_RULES.preallocatedBytes;
 const SMALL_FRAME_BYTES = ZEROS_AHEAD_BYTES / 8;
 
 interface OpenJournal {
   readonly number: number;
   readonly file: FileHandle;
-  /** As far as it has been written since it was opened. */
+  /** The length up to which the file has been written since it was opened. */
   length: number;
 }
 
 export class ValueFolder implements ValueDisk {
   readonly path: string;
-  /** The last thing that was asked of the journal, and of the image of each group. */
+  /** The last operation queued for the journal and for each group's image. */
   private readonly lines = new Map<number | 'journal', Promise<unknown>>();
   private journal: OpenJournal | undefined;
   private making: Promise<void> | undefined;
@@ -47,12 +54,12 @@ export class ValueFolder implements ValueDisk {
     this.path = join(dataFolder, 'values');
   }
 
-  /** Of which there are images, ascending. */
+  /** Returns the groups that have images, in ascending order. */
   groups(): Promise<readonly number[]> {
     return this.numbersOf('group');
   }
 
-  /** Ascending. */
+  /** Returns the numbers of the journal files in ascending order. */
   journalFiles(): Promise<readonly number[]> {
     return this.numbersOf('journal');
   }
@@ -71,7 +78,7 @@ export class ValueFolder implements ValueDisk {
     this.barrier.catch(() => undefined); // The operations that wait for it report the error.
   }
 
-  /** @param decode yields where others may have a turn */
+  /** @param decode A generator that yields wherever other work may run. */
   async read<Result>(path: string, decode: (source: ImageSource) => Generator<void, Result>): Promise<Result> {
     const fd = openSync(path, 'r');
     try {
@@ -110,7 +117,7 @@ export class ValueFolder implements ValueDisk {
     return this.inLine('journal', () => this.closeJournal().then(remove));
   }
 
-  /** Where it rejects, no room stays taken. */
+  /** Writes the image of a group under its temporary name. If it rejects, no disk space stays in use. */
   writeImage(group: number, pieces: Iterable<Uint8Array>, onWritten?: (bytes: number) => void): Promise<void> {
     return this.inLine(group, async () => {
       await this.make();
@@ -155,13 +162,13 @@ export class ValueFolder implements ValueDisk {
     for (const group of await this.numbersOf(UNFINISHED)) await rm(this.unfinishedOf(group), { force: true });
   }
 
-  /** When all is done that was asked, in whatever way. */
+  /** Closes the directory once all requested operations have settled. */
   async close(): Promise<void> {
     await Promise.all(this.lines.values());
     await this.closeJournal();
   }
 
-  /** What is free on its disk, and what its own files take. */
+  /** Returns the free space on the disk plus the size of this directory's own files. */
   async availableBytes(): Promise<number> {
     const freeBytes = freeBytesIn(await statfs(dirname(this.path)));
     const paths = await this.files();
@@ -230,7 +237,10 @@ export class ValueFolder implements ValueDisk {
   }
 }
 
-/** Copies of the pieces, each borrowed until the next is asked for. After many that are empty comes an empty one, so that others get a turn. */
+/**
+ * Yields batches of copied pieces, each borrowed until the next is requested. After many empty pieces it yields a batch
+ * that may be empty, so that other work can run.
+ */
 function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   let batch = new Uint8Array(2 * BATCH_BYTES);
   let [length, count] = [0, 0];
@@ -245,10 +255,12 @@ function* batchesOf(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   yield batch.subarray(0, length);
 }
 
-/** Costs less than the method of a FileHandle, which counts with a thousand flushes a second. */
+/** A promisified `write`. It is cheaper than the FileHandle method, which matters at a thousand flushes per second. */
 const writeTo = promisify(write);
 
-/** A disk that fills takes a part, and says why only when it is given the rest. */
+/**
+ * Writes all bytes. A disk that fills up accepts a partial write, and reports the error only when the rest is written.
+ */
 async function writeAll(file: FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
   if (bytes.length === 0) await nextIteration();
   for (let done = 0; done < bytes.length;) {

@@ -1,10 +1,13 @@
-/** A dense matrix over GF(2), 32 columns a word. Rows are the equations or outputs, columns the packets they sum. */
+/**
+ * A dense matrix over GF(2), with 32 columns per word. Rows are the equations or outputs, and columns are the packets
+ * that they sum.
+ */
 import { assert } from '../base/assert.js';
 
 export class BitMatrix {
   readonly rows: number;
   readonly columns: number;
-  /** Words of one row. Bits at and above `columns` in the last word stay zero. */
+  /** The number of words per row. Bits at and above `columns` in the last word stay zero. */
   private readonly stride: number;
   private readonly words: Uint32Array;
 
@@ -41,7 +44,7 @@ export class BitMatrix {
     this.addRow(a, this, b);
   }
 
-  /** Columns of the ones of a row, ascending. */
+  /** Returns the columns in which a row has a one, in ascending order. */
   ones(row: number): number[] {
     const columns: number[] = [];
     for (let word = 0; word < this.stride; word++) {

@@ -1,12 +1,12 @@
 /**
- * The code itself: which packets of the data shards each packet of a parity shard is the XOR of.
+ * Defines the erasure code: which packets of the data shards are XORed into each packet of a parity shard.
  *
- * A shard is cut into w packets of equal length. Parity shard j is the sum over the data positions d of C[j][d] times
- * data shard d in GF(2^w), where a product by a constant is a w x w matrix of bits (Cauchy Reed-Solomon: Blömer et al.
- * 1995; Plank and Xu 2006 on making the matrix sparse). So coding is XORs of whole packets. Row 0 of C is all ones:
- * the first parity shard is the plain XOR of the data shards.
+ * A shard is split into w packets of equal length. Parity shard j is the sum over the data positions d of C[j][d] times
+ * data shard d in GF(2^w), where multiplication by a constant is a w x w bit matrix (Cauchy Reed-Solomon: Blömer et al.
+ * 1995; Plank and Xu 2006 on making the matrix sparse). Coding therefore consists of XORs of whole packets. Row 0 of C
+ * is all ones, so the first parity shard is the plain XOR of the data shards.
  *
- * The matrices are, bit for bit, those of @ronomon/reed-solomon; `contextBytes` is what its `create(k, m)` returns.
+ * The matrices are bit for bit those of @ronomon/reed-solomon, as returned by its `create(k, m)`.
  */
 import { assert } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
@@ -15,22 +15,24 @@ import { BitMatrix } from './bit-matrix.js';
 import { type FieldWidth, GaloisField } from './galois-field.js';
 
 export interface ErasureCode {
-  /** Data positions, 0..k-1 of a group. */
+  /** The number of data positions, which are 0..k-1 of a group. */
   readonly k: number;
-  /** Parity positions, k..k+m-1 of a group. */
+  /** The number of parity positions, which are k..k+m-1 of a group. */
   readonly m: number;
-  /** w: packets that a shard is cut into. */
+  /** w, the number of packets that a shard is split into. */
   readonly packetsPerShard: FieldWidth;
-  /** C[j][d], m rows of k elements of GF(2^w), none zero. */
+  /** The coefficients C[j][d]: m rows of k nonzero elements of GF(2^w). */
   readonly coefficients: readonly (readonly number[])[];
-  /** (m w) x (k w): row j w + b sums the packets that make packet b of parity shard j. */
+  /** The (m w) x (k w) bit matrix. Row j w + b selects the packets whose sum is packet b of parity shard j. */
   readonly matrix: BitMatrix;
 }
 
 /**
- * The code for k data and m parity positions. Pure and deterministic: every node computes the same one.
- * @param k 1..24. @param m 0..6; 0 stores every segment once and can restore nothing.
- * @throws INVALID_ARGUMENT when k or m is not an integer in its range.
+ * Returns the code for k data and m parity positions. It is pure and deterministic, so every node computes the same
+ * code.
+ * @param k 1..24.
+ * @param m 0..6. With 0, every segment is stored once and nothing can be rebuilt.
+ * @throws INVALID_ARGUMENT if k or m is not an integer in its range.
  */
 export function erasureCode(k: number, m: number): ErasureCode {
   requireInRange('k (data positions)', k, 1, LIMITS.maxDataPositions);
@@ -49,15 +51,19 @@ function requireInRange(name: string, value: number, low: number, high: number):
   throw new DcacheError('INVALID_ARGUMENT', `${name} is ${value}; it must be an integer from ${low} to ${high}`);
 }
 
-/** For m <= 2: a row of ones, then the k lightest distinct elements. Any two columns are independent. */
+/**
+ * Returns the rows for m <= 2: a row of ones, then the k distinct elements of lowest weight. Any two columns are
+ * independent.
+ */
 function lightestRows(field: GaloisField, k: number, m: number): number[][] {
   const rows = [new Array<number>(k).fill(1), field.elementsByWeight().slice(0, k)];
   return rows.slice(0, m);
 }
 
 /**
- * A Cauchy matrix 1 / (y_j + x_d), every square part of which has an inverse. Scaling rows and columns keeps that, so
- * columns are scaled until row 0 is all ones, and each other row by the element of it that leaves the fewest ones.
+ * Returns the rows of a Cauchy matrix 1 / (y_j + x_d), in which every square submatrix is invertible. Scaling rows and
+ * columns preserves that, so the columns are scaled to make row 0 all ones, and each other row is scaled by its element
+ * that leaves the fewest ones.
  */
 function cauchyRows(field: GaloisField, k: number, m: number, { cauchy }: CodeParameters): number[][] {
   assert(cauchy !== null, 'three and more parity rows come from a Cauchy matrix');
@@ -78,7 +84,7 @@ function lightestMultiple(field: GaloisField, row: readonly number[]): number[] 
   return lightest;
 }
 
-/** Column a of the w x w matrix of an element x holds the bits of x 2^a. */
+/** Expands the coefficients into a bit matrix. Column a of the w x w matrix of an element x holds the bits of x 2^a. */
 function expandToBits(field: GaloisField, coefficients: readonly (readonly number[])[]): BitMatrix {
   const w = field.width;
   const matrix = new BitMatrix(coefficients.length * w, (coefficients[0]?.length ?? 0) * w);
@@ -100,20 +106,23 @@ function countOnes(matrix: BitMatrix): number {
 }
 
 /**
- * Which field and which Cauchy matrix a code of k data and m parity positions uses. The choice is that of
- * @ronomon/reed-solomon 6.0 (MIT License, (c) Joran Dirk Greef), which searched all fields and offsets for the
- * bit-matrix with the fewest ones. The table is part of our format: another choice would be another code.
+ * The field and the Cauchy matrix used by a code with k data and m parity positions. The choice is that of @ronomon/reed-solomon
+ * 6.0 (MIT License, (c) Joran Dirk Greef), which searched all fields and offsets for the bit matrix with the fewest
+ * ones. The table is part of our format: another choice would be another code.
  */
 interface CodeParameters {
   readonly width: FieldWidth;
   readonly polynomial: number;
-  /** Ones in the resulting bit-matrix. Construction asserts it, so a slip in the table or the arithmetic cannot pass. */
+  /**
+   * The number of ones in the resulting bit-matrix. Construction asserts it, to catch mistakes in the table or the
+   * arithmetic.
+   */
   readonly ones: number;
-  /** First column and row element of the Cauchy matrix; null for m <= 2, which needs none. */
+  /** The first column and row elements of the Cauchy matrix; null for m <= 2, which needs none. */
   readonly cauchy: { readonly column: number; readonly row: number } | null;
 }
 
-/** Line k, entry m (both from 1): width:polynomial:ones, from m = 3 on followed by :column:row. */
+/** Entry m of line k (both counted from 1) is width:polynomial:ones, followed by :column:row for m >= 3. */
 const TABLE = [
   '2:7:2 2:7:4 2:7:6:0:1 4:19:16:0:1 4:19:20:0:1 4:19:24:0:1',
   '2:7:4 2:7:9 4:19:28:0:4 4:19:40:0:5 4:19:51:2:9 4:19:62:4:10',
@@ -149,7 +158,10 @@ function parseWidth(text: string | undefined): FieldWidth {
   return width;
 }
 
-/** @param k data positions, 1..24. @param m parity positions, 1..6. */
+/**
+ * @param k The number of data positions, 1..24.
+ * @param m The number of parity positions, 1..6.
+ */
 function codeParameters(k: number, m: number): CodeParameters {
   const entry = TABLE[k - 1]?.split(' ')[m - 1];
   assert(entry !== undefined, 'k and m are within the table');
@@ -162,7 +174,7 @@ function codeParameters(k: number, m: number): CodeParameters {
   };
 }
 
-/** A set of positions of a group as the bits of a small integer: bit p is position p. */
+/** A set of a group's positions as a bitmask, in which bit p is position p. */
 export type PositionSet = number;
 
 export const NO_POSITIONS: PositionSet = 0;
@@ -173,7 +185,7 @@ export function setOf(positions: Iterable<number>): PositionSet {
   return set;
 }
 
-/** Positions 0 to count - 1; count is at most 30. */
+/** Returns the set of positions 0 to count - 1. `count` is at most 30. */
 export function firstPositions(count: number): PositionSet {
   return 2 ** count - 1;
 }
@@ -186,7 +198,7 @@ export function withPosition(set: PositionSet, position: number): PositionSet {
   return set | (1 << position);
 }
 
-/** Ascending. */
+/** Returns the positions in the set, in ascending order. */
 export function positionsOf(set: PositionSet): number[] {
   const positions: number[] = [];
   for (let rest = set; rest !== 0; rest &= rest - 1) positions.push(31 - Math.clz32(rest & -rest));

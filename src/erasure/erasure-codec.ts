@@ -1,10 +1,10 @@
 /**
- * Encode, fold and rebuild over the bytes of shards, synchronously, in the caller's thread. The public methods check
- * everything at this boundary, since the native kernel behind them aborts the process on some wrong arguments.
+ * Encodes, folds and rebuilds shards synchronously on the caller's thread. The public methods validate all arguments,
+ * because the native kernel behind them aborts the process on some invalid ones.
  *
- * All shards of one call have the same size, a multiple of 8 bytes. Sizes that are a multiple of 64 at addresses that are
- * a multiple of 8 are fast; others are right but slow. A target overlaps no other argument. Arguments are borrowed for
- * the call only.
+ * All shards of one call have the same size, a multiple of 8 bytes. Sizes that are a multiple of 64 at addresses that
+ * are a multiple of 8 are fast; others are correct but slow. A target must not overlap any other argument. Arguments
+ * are borrowed only for the call.
  */
 import { assert } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
@@ -14,13 +14,13 @@ import { compileSchedules, type Schedule, type Step } from './schedule.js';
 import { type ParityContents, type RebuildPattern, solveRebuild, type WantedShard } from './solver.js';
 import { Block, type XorKernel } from './xor-kernel.js';
 
-/** A parity shard at hand. */
+/** An available parity shard. */
 export interface ParityShard extends ParityContents {
   readonly bytes: Uint8Array;
 }
 
 export interface RebuildRequest {
-  /** By data position, k entries: the segment, or null when it is not at hand. */
+  /** k entries, by data position: the segment, or null if it is not available. */
   readonly data: readonly (Uint8Array | null)[];
   readonly parities: readonly ParityShard[];
   readonly wanted: readonly RebuildTarget[];
@@ -28,7 +28,7 @@ export interface RebuildRequest {
 
 export interface RebuildTarget {
   readonly shard: WantedShard;
-  /** Overwritten with the shard. */
+  /** The buffer that is overwritten with the shard. */
   readonly target: Uint8Array;
 }
 
@@ -36,7 +36,7 @@ export class ErasureCodec {
   readonly code: ErasureCode;
   readonly kernel: XorKernel;
   private readonly schedules: ScheduleCache;
-  /** Memory for shared sums, kept between calls. */
+  /** Memory for shared sums, reused between calls. */
   private scratch = new Uint8Array(0);
 
   constructor(code: ErasureCode, kernel: XorKernel) {
@@ -46,9 +46,10 @@ export class ErasureCodec {
   }
 
   /**
-   * Overwrites the parity shards by those of the data shards.
-   * @param data k shards. @param parity m shards.
-   * @throws INVALID_ARGUMENT on a wrong number of shards, sizes or overlap.
+   * Computes the parity of the data shards, overwriting the parity shards.
+   * @param data k shards.
+   * @param parity m shards.
+   * @throws INVALID_ARGUMENT on a wrong number of shards, wrong sizes or overlap.
    */
   encode(data: readonly Uint8Array[], parity: readonly Uint8Array[]): void {
     const { k, m } = this.code;
@@ -61,9 +62,10 @@ export class ErasureCodec {
   }
 
   /**
-   * Adds a data shard to a parity shard in place, or subtracts it: over GF(2) they are the same, so folding twice is no
-   * change. Folding every data position into zeros is encoding.
-   * @param position data position 0..k-1 of `segment`. @param parityIndex 0..m-1, the index of `parity`.
+   * Adds a data shard to a parity shard in place, or subtracts it. Over GF(2) these are the same, so folding twice
+   * changes nothing. Folding every data position into zeros is encoding.
+   * @param position The data position of `segment`, 0..k-1.
+   * @param parityIndex The index of `parity`, 0..m-1.
    * @throws INVALID_ARGUMENT on a position out of range, wrong sizes or overlap.
    */
   fold(position: number, segment: Uint8Array, parityIndex: number, parity: Uint8Array): void {
@@ -75,10 +77,10 @@ export class ErasureCodec {
   }
 
   /**
-   * Restores shards from the data and parity shards at hand. A parity shard is taken at its own contributions.
-   * The bytes of what is at hand are believed; check the result's checksum.
-   * @throws INVALID_ARGUMENT on positions out of range, wrong sizes or overlap; ECC_UNDECODABLE when the shards at
-   *   hand do not determine everything wanted, before any target is written.
+   * Rebuilds shards from the available data and parity shards. Each parity shard is interpreted according to its own
+   * contributions. The inputs are trusted, so verify the result's checksum.
+   * @throws INVALID_ARGUMENT on positions out of range, wrong sizes or overlap.
+   * @throws ECC_UNDECODABLE, before any target is written, if the available shards do not determine all wanted ones.
    */
   rebuild(request: RebuildRequest): void {
     const pattern = this.requirePattern(request);
@@ -96,7 +98,7 @@ export class ErasureCodec {
   }
 
   /**
-   * Whether `rebuild` can restore everything wanted from what is at hand.
+   * Returns whether `rebuild` can restore all wanted shards from the available ones.
    * @throws INVALID_ARGUMENT on positions out of range.
    */
   determines(pattern: RebuildPattern): boolean {
@@ -157,12 +159,13 @@ export class ErasureCodec {
   }
 }
 
-/** In the place of a shard that is not at hand. No schedule reads it. */
+/** The placeholder for an unavailable shard. No schedule reads it. */
 const MISSING = new Block(new Uint8Array(0));
 
 /**
- * Whether bytes can be a shard: 8 B to the limit, in steps of 8, so that every code cuts it into whole packets.
- * @throws INVALID_ARGUMENT.
+ * Checks that a shard size is a multiple of 8 between 8 B and the limit, so that every code splits it into whole
+ * packets.
+ * @throws INVALID_ARGUMENT otherwise.
  */
 export function requireShardSize(sizeBytes: number): void {
   if (sizeBytes > 0 && sizeBytes % 8 === 0 && sizeBytes <= LIMITS.maxShardBytes) return;
@@ -204,20 +207,20 @@ function requireThat(condition: boolean, message: string): void {
 
 const MAX_SINGLE_BAND_BYTES = 2 ** 18;
 /**
- * The packets of all shards of a band fit a cache of 1 MiB together, and those of a shard lie side by side, so that they do not compete
- * for the same sets of it. RS(3,2) at 1 MiB, both processors busy: 1.1 of the throughput of one band. At 256 KiB one band is level or
- * better (0.99 to 1.05), since it takes fewer calls.
+ * The band size for large shards. The packets of all shards of a band fit together in a 1 MiB CPU cache, and those of
+ * one shard are adjacent, so that they do not compete for the same cache sets. For RS(3,2) at 1 MiB with both cores
+ * busy, this gives 1.1 times the throughput of a single band. At 256 KiB a single band is equal or better (0.99 to
+ * 1.05), since it takes fewer calls.
  */
 const BAND_BYTES = 2 ** 17;
 
 /**
- * Runs a schedule over the bytes of shards.
+ * Returns the size of a shard's bands, except for the last one.
  *
- * The format: a shard is coded in bands, each for itself. Packet p of a band of B bytes is bytes p B/w to (p + 1) B/w of it. A shard of
- * up to 256 KiB, as large as segments get, is one band; larger ones have bands of 128 KiB and a last one with the rest. The addon
- * chooses its bands by k and its guess at a cache, ours depend on the size of the shard only.
- *
- * Size of the bands of a shard, its last one aside.
+ * Format: a shard is coded in independent bands. Packet p of a band of B bytes is its bytes p B/w to (p + 1) B/w. A
+ * shard of up to 256 KiB, the largest segment size, is a single band. Larger shards have bands of 128 KiB and a last
+ * band with the remainder. The addon chooses its bands from k and an assumed cache size, whereas ours depend only on
+ * the shard size.
  */
 function bandBytes(shardBytes: number): number {
   return shardBytes <= MAX_SINGLE_BAND_BYTES ? shardBytes : BAND_BYTES;
@@ -225,9 +228,10 @@ function bandBytes(shardBytes: number): number {
 
 /**
  * Codes one band.
- * @param blocks the shards of the schedule in its order, then a scratch block of scratchPackets times `packetBytes` or more. Inputs are
- *   read, outputs written; no output overlaps another block.
- * @param bandStart where the band begins in every shard. @param packetBytes length of its packets.
+ * @param blocks The schedule's shards in its order, followed by a scratch block of at least scratchPackets times
+ *   `packetBytes`. Inputs are read and outputs written. No output may overlap another block.
+ * @param bandStart The offset of the band in every shard.
+ * @param packetBytes The length of the band's packets.
  */
 function runSchedule(
   schedule: Schedule,
@@ -247,33 +251,41 @@ function runSchedule(
   }
 }
 
-/** The schedule that is fastest for a kernel and a packet size: few calls for small packets, few bytes for large ones. */
+/**
+ * Returns the fastest schedule for a kernel and packet size: few calls for small packets, and few bytes for large ones.
+ */
 function cheapestSchedule(schedules: readonly Schedule[], kernel: XorKernel, packetBytes: number): Schedule {
   const costOf = ({ steps, packetOperations }: Schedule): number =>
     steps.length * kernel.callOverheadBytes + packetOperations * packetBytes;
   return schedules.reduce((best, candidate) => (costOf(candidate) < costOf(best) ? candidate : best));
 }
 
-/** Whether a schedule adds up whole shards. Then bands make no difference, and none is the fastest. */
+/**
+ * Returns whether a schedule adds only whole shards. Bands then do not affect the result, and it is fastest to use
+ * none.
+ */
 function addsWholeShards({ steps }: Schedule, packetsPerShard: number): boolean {
   return steps.every(({ count }: Step) => count === packetsPerShard);
 }
 
-/** Equivalent schedules, of which the best depends on kernel and packet size; or why there are none. */
+/**
+ * Either equivalent schedules, of which the best depends on the kernel and packet size, or the shards that cannot be
+ * determined.
+ */
 type CachedRebuild =
   | { readonly type: 'determined'; readonly schedules: readonly Schedule[] }
   | { readonly type: 'undetermined'; readonly shards: readonly WantedShard[] };
 
 /**
- * The compiled schedules of one code. Encode and fold have a fixed few; rebuilds are kept by pattern of what is at hand
- * and wanted, the least recently used forgotten first, since a failure makes the same pattern come again and again.
+ * Caches the compiled schedules of one code. Encode and fold have a small fixed set. Rebuild schedules are kept in an
+ * LRU cache keyed by the pattern of available and wanted shards, since a failure produces the same pattern repeatedly.
  */
 export class ScheduleCache {
   private readonly code: ErasureCode;
   private encodeSchedules: readonly Schedule[] | null = null;
-  /** By coefficient: equal coefficients fold alike. */
+  /** The fold schedules by coefficient, since equal coefficients have the same schedule. */
   private readonly foldSchedules = new Map<number, readonly Schedule[]>();
-  /** In the order of last use, the oldest first. */
+  /** The rebuild schedules, least recently used first. */
   private readonly rebuilds = new Map<string, CachedRebuild>();
 
   constructor(code: ErasureCode) {
@@ -295,7 +307,7 @@ export class ScheduleCache {
     return schedules;
   }
 
-  /** @throws ECC_UNDECODABLE when something wanted is not determined. */
+  /** @throws ECC_UNDECODABLE if a wanted shard is not determined. */
   rebuild(pattern: RebuildPattern): readonly Schedule[] {
     const cached = this.lookUp(pattern);
     if (cached.type === 'determined') return cached.schedules;

@@ -1,6 +1,6 @@
 /**
- * Arithmetic in GF(2^w) by logarithm tables, for w of 2, 4 or 8. Only the construction of a code's bit-matrix uses it;
- * no byte of data passes through here.
+ * Implements arithmetic in GF(2^w) with logarithm tables, for w of 2, 4 or 8. It is used only to construct a code's bit
+ * matrix and never processes data.
  */
 import { assert } from '../base/assert.js';
 
@@ -9,14 +9,14 @@ export type FieldWidth = 2 | 4 | 8;
 
 export class GaloisField {
   readonly width: FieldWidth;
-  /** Number of elements, 2^w. */
+  /** The number of elements, 2^w. */
   readonly order: number;
   /** powers[e] = 2^e for e in 0..order-2. */
   private readonly powers: Uint8Array;
   /** logarithms[2^e] = e. The logarithm of zero is not defined and never read. */
   private readonly logarithms: Uint8Array;
 
-  /** @param polynomial primitive polynomial of degree w; its leading bit may be left out. */
+  /** @param polynomial A primitive polynomial of degree w. Its leading bit may be omitted. */
   constructor(width: FieldWidth, polynomial: number) {
     this.width = width;
     this.order = 2 ** width;
@@ -38,14 +38,17 @@ export class GaloisField {
     return this.power(this.logarithm(a) + this.logarithm(b));
   }
 
-  /** a / b; b is not zero. */
+  /** Returns a / b. `b` must not be zero. */
   divide(a: number, b: number): number {
     assert(b !== 0, 'the divisor is not zero');
     if (a === 0) return 0;
     return this.power(this.logarithm(a) + this.order - 1 - this.logarithm(b));
   }
 
-  /** Ones in the w x w bit-matrix of "multiply by `element`": the XORs that multiplying a block by it costs. */
+  /**
+   * Returns the number of ones in the w x w bit matrix for multiplication by `element`, which is the XOR cost of
+   * multiplying a block by it.
+   */
   weight(element: number): number {
     let ones = 0;
     for (let bit = 0; bit < this.width; bit++) {
@@ -54,7 +57,7 @@ export class GaloisField {
     return ones;
   }
 
-  /** Every element but zero, the cheapest (fewest ones) first, equals in numerical order. */
+  /** Returns all nonzero elements, cheapest (fewest ones) first, with ties in numerical order. */
   elementsByWeight(): number[] {
     const elements = Array.from({ length: this.order - 1 }, (_, index) => index + 1);
     const weights = new Map(elements.map((element) => [element, this.weight(element)]));

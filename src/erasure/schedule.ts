@@ -1,9 +1,10 @@
 /**
- * From sums to a list of steps: "copy packet A over packet B" and "XOR packet A into packet B".
+ * Compiles sums into a list of steps of two kinds: "copy packet A over packet B" and "XOR packet A into packet B".
  *
- * A sum starts as a copy of its first operand, or takes over the place of a shared sum that nobody needs any more, and
- * XORs the rest in. Shared sums that end in no output live in scratch packets. Steps on neighbouring packets of the same
- * two shards are joined into one, which is what keeps small shards fast: there a step costs more than its bytes.
+ * A sum starts as a copy of its first operand, or reuses the storage of a shared sum that is no longer needed, and then
+ * XORs in the rest. Shared sums that do not end up in an output live in scratch packets. Steps on adjacent packets of
+ * the same two shards are merged. This keeps small shards fast, where the overhead of a step exceeds the cost of its
+ * bytes.
  */
 import { assert } from '../base/assert.js';
 import { countUses, inlineSingleUses, shareCommonPairs, type XorProgram } from './xor-program.js';
@@ -11,7 +12,9 @@ import { countUses, inlineSingleUses, shareCommonPairs, type XorProgram } from '
 /** `assign`: outputs are overwritten. `accumulate`: the sums are added to what the outputs hold (fold). */
 export type OutputMode = 'assign' | 'accumulate';
 
-/** Copy or XOR `count` neighbouring packets of one block into another. The last block is the scratch block. */
+/**
+ * A step that copies or XORs `count` adjacent packets of one block into another. The last block is the scratch block.
+ */
 export interface Step {
   readonly copies: boolean;
   readonly sourceBlock: number;
@@ -23,23 +26,26 @@ export interface Step {
 
 export interface Schedule {
   readonly steps: readonly Step[];
-  /** Shards that it reads and writes: the inputs in order, then the outputs. The block after them is scratch. */
+  /**
+   * The number of shards that it reads and writes: the inputs in order, then the outputs. The block after them is
+   * scratch.
+   */
   readonly shardBlocks: number;
   readonly scratchPackets: number;
-  /** Packets copied or XORed: the work in bytes is this times the packet size. */
+  /** The number of packets copied or XORed. The work in bytes is this times the packet size. */
   readonly packetOperations: number;
 }
 
 interface Move {
   readonly copies: boolean;
-  /** Packets numbered through: inputs, outputs, scratch. */
+  /** Packets are numbered consecutively: inputs, then outputs, then scratch. */
   readonly source: number;
   readonly target: number;
 }
 
 /**
- * The schedules of a program that are best for some packet size and kernel, at least one.
- * @param width packets a shard.
+ * Returns the schedules of a program that are best for some packet size and kernel. There is at least one.
+ * @param width The number of packets per shard.
  */
 export function compileSchedules(program: XorProgram, width: number, mode: OutputMode): Schedule[] {
   const { ofThree, ofTwo } = shareCommonPairs(program);
@@ -53,12 +59,12 @@ export function compileSchedules(program: XorProgram, width: number, mode: Outpu
   return best;
 }
 
-/** At least as good as another for every kernel and packet size. */
+/** Returns whether `a` is at least as good as `b` for every kernel and packet size. */
 function isAsGood(a: Schedule, b: Schedule): boolean {
   return a.packetOperations <= b.packetOperations && a.steps.length <= b.steps.length;
 }
 
-/** One schedule, the sums computed as the program says. */
+/** Compiles one schedule that computes the sums exactly as the program specifies. */
 export function compileSchedule(program: XorProgram, width: number, mode: OutputMode): Schedule {
   const order = orderSums(program);
   const { moves, scratchPackets } = emitMoves(program, order, chooseHeirs(program, order, mode), mode);
@@ -72,7 +78,7 @@ export function compileSchedule(program: XorProgram, width: number, mode: Output
   };
 }
 
-/** Signals of all sums, each after those that it uses. */
+/** Returns the signals of all sums in topological order, each after those that it uses. */
 function orderSums({ inputs, outputs, sums }: XorProgram): number[] {
   const order: number[] = [];
   const visited = new Set<number>();
@@ -87,8 +93,9 @@ function orderSums({ inputs, outputs, sums }: XorProgram): number[] {
 }
 
 /**
- * The heir of a shared sum is the last sum to use it: it goes on in the same place, which saves its first copy. A sum
- * inherits one place at most, and an output that accumulates none, since it has its own.
+ * Chooses the successor of each shared sum, which is the last sum to use it. The successor continues in the same storage, which
+ * saves its first copy. A sum inherits at most one location, and an accumulating output inherits none, since it has its
+ * own.
  */
 function chooseHeirs(program: XorProgram, order: readonly number[], mode: OutputMode): Map<number, number> {
   const { inputs, outputs, sums } = program;
@@ -156,13 +163,13 @@ function emitMoves(
 }
 
 /**
- * Joins moves of neighbouring packets between the same two blocks into steps. A move may be drawn forward to its
- * neighbour when it commutes with all moves that it passes.
+ * Merges moves of adjacent packets between the same two blocks into steps. A move may be hoisted next to its neighbor
+ * if it commutes with all moves that it passes.
  */
 function joinNeighbours(moves: readonly Move[], width: number, shardBlocks: number): Step[] {
   const blockOf = (packet: number): number => Math.min(Math.floor(packet / width), shardBlocks);
   const isJoined = new Array<boolean>(moves.length).fill(false);
-  /** Index of the move that can continue a run now, or -1. */
+  /** Returns the index of the move that can extend the run now, or -1. */
   const findNext = (run: Move, from: number, source: number, target: number): number => {
     for (let index = from; index < moves.length; index++) {
       const move = moves[index];

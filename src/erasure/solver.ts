@@ -1,11 +1,11 @@
 /**
- * Which sums of the shards at hand give the shards that are wanted (docs/internals/replication.md, I10).
+ * Determines which sums of the available shards yield the wanted shards (docs/internals/replication.md, I10).
  *
- * Parity shards of one stripe need not have folded the same segments, so each is an equation of its own: its bytes are
- * the sum of exactly the contributions that it records. Known contributions are subtracted; what remains of a parity
- * shard is its syndrome, a sum of unknown packets. Gaussian elimination over GF(2) then expresses each wanted packet by
- * syndromes, whatever the sets of contributions are, and finds out when that is impossible. More unknowns than equations
- * are no obstacle as long as the wanted ones are determined.
+ * The parity shards of one stripe need not have folded the same segments, so each is a separate equation: its bytes are
+ * the sum of exactly the contributions that it records. Known contributions are subtracted, and what remains of a
+ * parity shard is its syndrome, a sum of unknown packets. Gaussian elimination over GF(2) then expresses each wanted
+ * packet in terms of syndromes, for any sets of contributions, and detects when that is impossible. There may be more
+ * unknowns than equations as long as the wanted ones are determined.
  */
 import { BitMatrix } from './bit-matrix.js';
 import { type ErasureCode, hasPosition, type PositionSet, positionsOf } from './erasure-code.js';
@@ -22,11 +22,11 @@ export type WantedShard =
   | { readonly type: 'data'; readonly position: number }
   | { readonly type: 'parity'; readonly index: number; readonly contributions: PositionSet };
 
-/** What is at hand and what is wanted, without bytes. */
+/** Describes the available and the wanted shards, without their bytes. */
 export interface RebuildPattern {
-  /** Data positions whose segment is at hand. */
+  /** The data positions whose segment is available. */
   readonly known: PositionSet;
-  /** Parity shards at hand, none twice. */
+  /** The available parity shards, without duplicates. */
   readonly parities: readonly ParityContents[];
   readonly wanted: readonly WantedShard[];
 }
@@ -42,11 +42,14 @@ export type RebuildSolution =
     }
   | {
       readonly type: 'undetermined';
-      /** Those wanted that the shards at hand do not determine. */
+      /** The wanted shards that the available ones do not determine. */
       readonly shards: readonly WantedShard[];
     };
 
-/** @param pattern positions and indexes are in the range of the code; contributions are data positions. */
+/**
+ * @param pattern Its positions and indexes must be within the range of the code, and its contributions must be data
+ *   positions.
+ */
 export function solveRebuild(code: ErasureCode, pattern: RebuildPattern): RebuildSolution {
   const w = code.packetsPerShard;
   const equations = new Equations(code, pattern);
@@ -67,7 +70,7 @@ interface WantedSum {
   readonly syndromes: readonly number[];
 }
 
-/** Data packets, known or not, that packet `bit` of a shard is the sum of. */
+/** Returns the data packets, known or not, whose sum is packet `bit` of a shard. */
 function packetOf(code: ErasureCode, shard: WantedShard, bit: number): number[] {
   if (shard.type === 'data') return [shard.position * code.packetsPerShard + bit];
   return parityPacket(code, shard, bit);
@@ -78,13 +81,18 @@ function parityPacket(code: ErasureCode, { index, contributions }: ParityContent
   return code.matrix.ones(index * w + bit).filter((packet) => hasPosition(contributions, Math.floor(packet / w)));
 }
 
-/** Equation e w + b: packet b of parity shard e of the pattern, as a sum of unknown packets and of itself. */
+/**
+ * The system of equations. Equation e w + b expresses packet b of the pattern's parity shard e as a sum of unknown
+ * packets and of itself.
+ */
 class Equations {
   private readonly width: number;
   private readonly known: PositionSet;
   private readonly unknownBase = new Map<number, number>();
   private readonly unknownColumns: number;
-  /** Row echelon form of the unknown columns; the columns after them say which equations a row is the sum of. */
+  /**
+   * The row echelon form of the unknown columns. The remaining columns record which equations each row is the sum of.
+   */
   private readonly matrix: BitMatrix;
   private readonly pivotRow = new Map<number, number>();
 
@@ -109,7 +117,9 @@ class Equations {
     this.eliminate();
   }
 
-  /** The sum of these data packets out of what is at hand, or null when it is not determined. */
+  /**
+   * Expresses the sum of these data packets in terms of the available packets, or returns null if it is not determined.
+   */
   solve(packets: readonly number[]): WantedSum | null {
     const sum = new BitMatrix(1, this.matrix.columns);
     const knownPackets: number[] = [];
@@ -148,7 +158,7 @@ class Equations {
   }
 }
 
-/** Known input packets of the syndrome of equation e w + b, and the parity packet itself. */
+/** Returns the inputs of the syndrome of equation e w + b: its known data packets and the parity packet itself. */
 function syndromeInputs(code: ErasureCode, pattern: RebuildPattern, equation: number): number[] {
   const w = code.packetsPerShard;
   const parity = pattern.parities[Math.floor(equation / w)];
@@ -158,8 +168,9 @@ function syndromeInputs(code: ErasureCode, pattern: RebuildPattern, equation: nu
 }
 
 /**
- * First the syndromes, each a sparse sum, then the wanted packets as sums of few syndromes. Writing the wanted packets as
- * one sum of inputs each, measured over random patterns, takes as many XORs or up to a tenth more.
+ * Builds a program that first computes the syndromes, each a sparse sum, and then the wanted packets as sums of a few
+ * syndromes. Measured over random patterns, writing each wanted packet as one sum of inputs takes as many XORs or up to
+ * a tenth more.
  */
 function throughSyndromes(code: ErasureCode, pattern: RebuildPattern, wanted: readonly WantedSum[]): XorProgram {
   const inputs = (code.k + pattern.parities.length) * code.packetsPerShard;

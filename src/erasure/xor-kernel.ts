@@ -1,9 +1,9 @@
 /**
- * The only two things that coding does to bytes, behind an interface: this room runs them in plain TypeScript, the codec
- * pool puts the native addon there. All kernels give the same bytes.
+ * Defines the only two byte operations of erasure coding, XOR and copy, as an interface. This module implements them in
+ * plain TypeScript, and the codec pool substitutes the native addon. All kernels produce identical bytes.
  */
 
-/** A shard or scratch memory as a kernel sees it. Borrows the bytes; make it per call. */
+/** A shard or scratch memory as a kernel sees it. It borrows the bytes, so create one per call. */
 export class Block {
   readonly bytes: Uint8Array;
   private view: Int32Array | null = null;
@@ -16,7 +16,7 @@ export class Block {
     return this.bytes.length;
   }
 
-  /** The same bytes in 32-bit words (a rest of 1 to 3 bytes left out), or null when they do not start on a word. */
+  /** The bytes as 32-bit words, omitting a remainder of 1 to 3 bytes, or null if they are not word-aligned. */
   get words(): Int32Array | null {
     const { buffer, byteOffset, length } = this.bytes;
     if (byteOffset % 4 !== 0) return null;
@@ -26,20 +26,28 @@ export class Block {
 
 export interface XorKernel {
   readonly name: 'addon' | 'loop';
-  /** What one call costs beyond its bytes, in bytes. Schedules weigh fewer calls against fewer bytes with it. */
+  /**
+   * The fixed cost of one call, expressed in bytes. It is used to weigh fewer calls against fewer bytes when choosing a
+   * schedule.
+   */
   readonly callOverheadBytes: number;
-  /** About how fast it XORs long packets, for estimates of time. */
+  /** The approximate XOR throughput on long packets, for time estimates. */
   readonly bytesPerMicrosecond: number;
-  /** target ^= source over `sizeBytes` bytes. The two ranges are within their blocks and do not overlap. */
+  /**
+   * Computes target ^= source over `sizeBytes` bytes. The two ranges must be within their blocks and must not overlap.
+   */
   xor(source: Block, sourceOffset: number, target: Block, targetOffset: number, sizeBytes: number): void;
-  /** target = source over `sizeBytes` bytes, under the same conditions. */
+  /** Copies `sizeBytes` bytes from source to target, under the same conditions as `xor`. */
   copy(source: Block, sourceOffset: number, target: Block, targetOffset: number, sizeBytes: number): void;
 }
 
 /** Below this, copying word by word beats the fixed cost of TypedArray.set on a new subarray (measured, Node 20). */
 const LOOP_COPY_BYTES = 64;
 
-/** XOR by a loop over words, 2 to 4 GB/s; byte by byte, at a quarter of that, where packets do not start on words. */
+/**
+ * A kernel that XORs word by word, at 2 to 4 GB/s. For unaligned packets it works byte by byte, at a quarter of that
+ * speed.
+ */
 export const loopKernel: XorKernel = {
   name: 'loop',
   callOverheadBytes: 32,
@@ -63,7 +71,7 @@ export const loopKernel: XorKernel = {
   },
 };
 
-/** Four words a turn: twice as fast as one. */
+/** XORs four words per loop iteration, which is twice as fast as one. */
 function xorWords(source: Int32Array, sourceIndex: number, target: Int32Array, targetIndex: number, count: number) {
   let s = sourceIndex;
   let t = targetIndex;

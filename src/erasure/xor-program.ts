@@ -1,16 +1,18 @@
 /**
- * What is to be computed, before it is decided in which order and where: sums (XOR) of packets.
+ * Describes what to compute, as sums (XOR) of packets, before order and storage are decided.
  *
- * Computing the sums one by one costs a XOR for nearly every one of the matrix. Sums that share a part can share its
- * computation: name the pair of packets that most sums contain, replace it in all of them, and repeat (Paar, "Optimized
- * arithmetic for Reed-Solomon encoders", 1997). How far that is worth it depends on the kernel and on the packet size,
- * so schedule.ts compiles several variants and picks.
+ * Computing the sums separately costs one XOR for nearly every 1 in the matrix. Sums with a common part can share its
+ * computation: name the pair of packets that most sums contain, substitute it in all of them, and repeat (Paar,
+ * "Optimized arithmetic for Reed-Solomon encoders", 1997). How far that pays off depends on the kernel and the packet
+ * size, so schedule.ts compiles several variants and picks one.
  */
 
 /** Signals 0..inputs-1 are input packets; signal inputs + i is sum i. Sums may use sums, without cycles. */
 export interface XorProgram {
   readonly inputs: number;
-  /** The first `outputs` sums are wanted, the others are only used by them. A sum lists each signal at most once. */
+  /**
+   * The first `outputs` sums are the results, and the others are intermediate. A sum lists each signal at most once.
+   */
   readonly outputs: number;
   readonly sums: readonly (readonly number[])[];
 }
@@ -19,12 +21,15 @@ export interface XorProgram {
 const PAIR_BASE = 2 ** 16;
 
 /**
- * Names found before sharing stops. The first ones save most; the bound keeps the compilation of the widest codes, whose
- * matrices have thousands of ones, well below a second. No code with w = 4 reaches it.
+ * The maximum number of named pairs. The first ones save the most. The bound keeps compilation well below a second for
+ * the widest codes, whose matrices have thousands of ones. No code with w = 4 reaches it.
  */
 const MAX_NAMES = 128;
 
-/** The program with pairs named that three and more sums contain, and with those of two as well. Outputs are the same. */
+/**
+ * Returns two variants with the same outputs: one that names the pairs occurring in three or more sums, and one that
+ * also names those occurring in two.
+ */
 export function shareCommonPairs(program: XorProgram): { readonly ofThree: XorProgram; readonly ofTwo: XorProgram } {
   const sums = program.sums.map((operands) => new Set(operands));
   const uses = new PairUses();
@@ -43,7 +48,7 @@ export function shareCommonPairs(program: XorProgram): { readonly ofThree: XorPr
   return { ofThree: namePairs(3), ofTwo: namePairs(2) };
 }
 
-/** Puts every unwanted sum that is used once in the place of its use: naming it saves nothing. */
+/** Inlines every intermediate sum that is used once, since naming it saves nothing. */
 export function inlineSingleUses(program: XorProgram): XorProgram {
   const { inputs, outputs, sums } = program;
   const uses = countUses(program);
@@ -60,14 +65,16 @@ export function inlineSingleUses(program: XorProgram): XorProgram {
   };
 }
 
-/** The signals that occur an odd number of times, ascending: over GF(2), twice the same is nothing. */
+/**
+ * Returns the signals that occur an odd number of times, in ascending order. Over GF(2), equal signals cancel in pairs.
+ */
 export function addUp(signals: readonly number[]): number[] {
   const odd = new Set<number>();
   for (const signal of signals) if (!odd.delete(signal)) odd.add(signal);
   return [...odd].sort((a, b) => a - b);
 }
 
-/** How many sums use each signal. */
+/** Returns the number of sums that use each signal. */
 export function countUses(program: XorProgram): Int32Array {
   const uses = new Int32Array(program.inputs + program.sums.length);
   for (const sum of program.sums) for (const signal of sum) uses[signal] = (uses[signal] ?? 0) + 1;
@@ -79,7 +86,7 @@ interface Pair {
   readonly second: number;
 }
 
-/** In how many sums each pair of signals occurs together, kept up to date while sums change. */
+/** Counts the sums in which each pair of signals occurs together, and keeps the counts current as the sums change. */
 class PairUses {
   private readonly counts = new Map<number, number>();
 
@@ -91,7 +98,7 @@ class PairUses {
     }
   }
 
-  /** Replaces the pair, which `sum` contains, by its name. */
+  /** Replaces the pair, which `sum` must contain, with its name. */
   replace(sum: Set<number>, pair: Pair, name: number): void {
     this.add(pair.first, pair.second, -1);
     sum.delete(pair.first);
@@ -104,7 +111,10 @@ class PairUses {
     sum.add(name);
   }
 
-  /** The pair that most sums contain, the lowest of equals, or null when none is in `minUses` sums. */
+  /**
+   * Returns the pair that occurs in the most sums (the lowest on a tie), or null if none occurs in at least `minUses`
+   * sums.
+   */
   mostFrequent(minUses: number): Pair | null {
     let bestKey = -1;
     let bestCount = minUses - 1;

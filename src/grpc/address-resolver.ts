@@ -1,7 +1,8 @@
 /**
- * How grpc-js gets from an address, host:port, to what it connects to. Its own resolver begins a look-up for every channel and every attempt;
- * this one has names from host-names.ts. And it ends what grpc-js leaves behind: a connection that is still being made when its channel is closed
- * would keep a process alive for as long as the system tries to reach a machine that is off, two minutes and more.
+ * Resolves host:port addresses for grpc-js. Its built-in resolver starts a lookup for every channel and every attempt,
+ * whereas this one gets names from host-names.ts. It also destroys sockets that grpc-js leaks: one that is still
+ * connecting when its channel closes would keep the process alive while the system tries to reach a powered-off
+ * machine, for two minutes or more.
  */
 import { reasonOf } from '../base/errors.js';
 import { experimental, Metadata, status } from '@grpc/grpc-js';
@@ -11,7 +12,7 @@ import { parseAddress } from '../base/address.js';
 import { hostNames } from '../links/host-names.js';
 
 const SCHEME = 'dcache';
-/** A connection that stands takes its leave meanwhile. */
+/** The time that an established connection gets to close gracefully. */
 const LEAVE_MS = 200;
 
 type Target = experimental.GrpcUri;
@@ -19,7 +20,7 @@ type Target = experimental.GrpcUri;
 class AddressResolver implements experimental.Resolver {
   private readonly target: Target;
   private readonly listener: experimental.ResolverListener;
-  /** Ends the sockets of this channel; undefined until it has asked, and when it is closed. */
+  /** Destroys the sockets of this channel. Undefined before the first resolution and after the channel is closed. */
   private sockets: AbortController | undefined;
 
   constructor(target: Target, listener: experimental.ResolverListener) {
@@ -31,7 +32,7 @@ class AddressResolver implements experimental.Resolver {
     return target.path;
   }
 
-  /** Answers once: whoever cannot connect opens a new channel. */
+  /** Resolves only once. A caller that cannot connect opens a new channel. */
   updateResolution(): void {
     if (this.sockets !== undefined) return;
     const sockets = (this.sockets = new AbortController());
@@ -47,7 +48,7 @@ class AddressResolver implements experimental.Resolver {
     if (sockets !== undefined) setTimeout(() => sockets.abort(), LEAVE_MS).unref();
   }
 
-  /** Never rejects. */
+  /** Passes the resolved endpoints to the listener. Never rejects. */
   private async answer(sockets: AbortController): Promise<void> {
     const endpoints = await this.endpoints(sockets.signal);
     if (this.sockets === sockets) this.listener(endpoints, {}, null, '');
@@ -70,7 +71,7 @@ class AddressResolver implements experimental.Resolver {
 
 experimental.registerResolver(SCHEME, AddressResolver);
 
-/** What a channel to `address`, host:port, is to be opened with. */
+/** Returns the target with which to open a channel to `address` (host:port). */
 export function targetOf(address: string): string {
   return `${SCHEME}:${address}`;
 }

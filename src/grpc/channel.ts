@@ -1,4 +1,4 @@
-/** Options and connection of grpc-js channels and servers, the same everywhere. */
+/** Provides the common options and connection setup of all grpc-js channels and servers. */
 import {
   connectivityState,
   credentials,
@@ -15,16 +15,17 @@ import { PLAIN, type Dialer } from '../security/dialer.js';
 import { targetOf } from './address-resolver.js';
 import { WINDOW_BYTES, widenStreamWindows } from './session/session-server.js';
 
-/** Times in ms. A node that is silent for keepalive time + timeout is taken for dead. */
+/** The keepalive times in ms. A node that is silent for the keepalive time plus the timeout is considered dead. */
 const KEEPALIVE_MS = 2_000;
 const KEEPALIVE_TIMEOUT_MS = 2_000;
 /**
- * What a node allows its clients. They have work of their own, which may keep their event loop for seconds (64 MiB written at once on
- * a busy machine do), and to be cut off then would leave writes unknown. One that dies closes its connection; this is for lost machines.
+ * The keepalive timeout for clients. Their own work may block their event loop for seconds (as writing 64 MiB in one go
+ * on a busy machine does), and disconnecting them then would leave write outcomes unknown. A client that dies closes
+ * its connection, so this timeout only detects lost machines.
  */
 const CLIENT_KEEPALIVE_TIMEOUT_MS = 20_000;
 
-/** A timer that is later than this was kept from being on time. */
+/** A timer that fires later than this indicates a blocked event loop. */
 const BUSY_MS = 50;
 
 export function channelOptions(maxMessageBytes: number): ChannelOptions {
@@ -62,10 +63,13 @@ const WANTS_TLS =
   'it closes connections without a response, as a port that requires TLS does: specify the CA of the nodes ' +
   'with --tls-ca FILE or the option `tls`';
 
-/** What has kept the channels of this process from a connection, last. */
+/** The most recent reason why each channel of this process failed to connect. */
 const obstacles = new WeakMap<Client, { reason: string }>();
 
-/** grpc-js makes the connection, and `dialer` makes it safe: it knows what to show, and to which nodes no TLS can be spoken yet. */
+/**
+ * Creates credentials with which grpc-js opens the connection and `dialer` secures it. The dialer knows which
+ * certificate to present, and which nodes do not speak TLS yet.
+ */
 function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: string }): ChannelCredentials {
   const own = credentials.createInsecure();
   const { host = '', port = 0 } = parseAddress(address) ?? {};
@@ -98,13 +102,13 @@ function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: stri
   return Object.assign(own, { _createSecureConnector: () => connector, _equals: (other: object) => other === own });
 }
 
-/** Of a connection that was safe, and on which nothing was said. */
+/** Explains a connection that was secured and then closed without any data. */
 function whyRefused({ flaw }: Dialer): string {
   if (flaw === undefined) return 'it rejects this client; its log has the reason';
   return `it rejects the client certificate, which ${flaw}`;
 }
 
-/** @param side who connects to it, and so how long it may be silent */
+/** @param side Whether clients or nodes connect to the server, which determines the keepalive timeout. */
 export function createGrpcServer(maxMessageBytes: number, side: 'clients' | 'nodes'): Server {
   const options = channelOptions(maxMessageBytes);
   if (side === 'clients') options['grpc.keepalive_timeout_ms'] = CLIENT_KEEPALIVE_TIMEOUT_MS;
@@ -113,22 +117,24 @@ export function createGrpcServer(maxMessageBytes: number, side: 'clients' | 'nod
   return server;
 }
 
-/** Nobody refuses the connection, and nobody has answered yet: a node that is busy does so as well as a machine that is gone. */
+/**
+ * A connection attempt that was neither refused nor answered. A busy node and a vanished machine both look like this.
+ */
 export class SilentAddress extends DcacheError {
   constructor(address: string, timeoutMs: number) {
     super('UNREACHABLE', `no node responded at ${address} within ${timeoutMs} ms`);
   }
 }
 
-/** Why a channel has no connection, if more is known than that nobody answers. */
+/** Returns why a channel has no connection, if more is known than that the peer does not respond. */
 export function whyUnsafe(client: Client, address: string): UnsafeAddress | undefined {
   const reason = obstacles.get(client)?.reason ?? '';
   return reason === '' ? undefined : new UnsafeAddress(address, reason);
 }
 
 /**
- * Resolves when the channel is connected. Rejects with UNREACHABLE as soon as an attempt to connect has failed, and with SilentAddress
- * when none has ended within `timeoutMs`. Time in which the program was busy with something else does not count.
+ * Resolves when the channel is connected. Rejects with UNREACHABLE as soon as a connection attempt fails, and with
+ * SilentAddress if none completes within `timeoutMs`. Time during which the event loop was blocked does not count.
  */
 export function waitUntilReady(client: Client, address: string, timeoutMs: number): Promise<void> {
   const channel = client.getChannel();

@@ -1,4 +1,7 @@
-/** The client port: Kv and Cluster, what gRPC tools ask for, and links of our own clients. Thin: translates requests and answers. */
+/**
+ * Serves the client port: the Kv and Cluster services, the services that gRPC tools use, and links from the dcache
+ * client library. It is a thin layer that translates requests and replies.
+ */
 import type {
   Metadata,
   sendUnaryData,
@@ -64,7 +67,7 @@ type Unary<Request, Response> = (call: ServerUnaryCall<Request, Response>, answe
 
 type StreamCall = ServerDuplexStream<Buffer, SessionResponse> | ServerWritableStream<ScrubRequest, ScrubResponse>;
 
-/** Of requests with a call of their own, beside the Session. */
+/** The request kinds that have their own RPC in addition to the Session. */
 type RpcKind = Exclude<WireRequest['$case'], 'newer' | 'changeHash'>;
 type RequestOf<Kind extends RpcKind> = Extract<WireRequest, { $case: Kind }>;
 
@@ -80,8 +83,9 @@ export class ClientServer {
   private readonly links: ClientLinks;
 
   /**
-   * @param budgets of the node, for large values on their way in. @param linkPeer this node, if it takes forwarding links: other nodes are
-   * told on their sessions. @param pubSub hears what other nodes publish
+   * @param budgets The node's budgets for incoming large values.
+   * @param linkPeer This node, if it accepts forwarding links. Other nodes learn of it on their sessions.
+   * @param pubSub Receives the messages that other nodes publish.
    */
   constructor(
     service: RpcServer,
@@ -105,14 +109,14 @@ export class ClientServer {
     addToolServices(this.server, service);
   }
 
-  /** Resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */
+  /** Starts listening and resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */
   listen(address: string): Promise<number> {
     return bindGrpcServer(this.server, address, '--listen', this.guard, (socket, identity) => {
       this.links.take(socket, identity);
     });
   }
 
-  /** Requests under way are answered, for at most `graceMs`. */
+  /** Closes the server, allowing requests in flight up to `graceMs` to complete. */
   close(graceMs: number): Promise<void> {
     for (const session of this.sessions) session.shutDown();
     void this.links.close(graceMs);
@@ -251,7 +255,7 @@ export class ClientServer {
     return authContextOf(this.service.access, identityOf(this.server, call), call);
   }
 
-  /** Begins a call that is a stream, or ends it with what keeps its caller from it. */
+  /** Starts a streaming call, or fails it with the reason why its caller is not admitted. */
   private admit(call: StreamCall, begin: (authContext: AuthContext) => void): void {
     const refuse = (error: unknown): void => void call.emit('error', toGrpcStatus(asDcacheError(error)));
     try {
@@ -289,20 +293,20 @@ export class ClientServer {
   }
 }
 
-/** What the client's deadline leaves, 0 when it set none. */
+/** Returns the time left until the client's deadline, or 0 if it set none. */
 function timeoutOf(call: ServerUnaryCall<unknown, unknown>): number {
   const deadline = call.getDeadline();
   const leftMs = Number(deadline) - Date.now();
   return Number.isFinite(leftMs) ? Math.max(1, Math.floor(leftMs)) : 0;
 }
 
-/** Who makes a call. */
+/** The parts of a call that identify its caller. */
 interface Call {
   readonly metadata: Metadata;
   getPeer(): string;
 }
 
-/** Throws, or rejects with, NOT_AUTHENTICATED. */
+/** Authenticates a call. Throws or rejects with NOT_AUTHENTICATED. */
 function authContextOf(access: Access, identity: Identity, call: Call): AuthContext | Promise<AuthContext> {
   const [authorization] = call.metadata.get('authorization');
   // The port of a caller is another one each time.
@@ -310,7 +314,10 @@ function authContextOf(access: Access, identity: Identity, call: Call): AuthCont
   return authContextWith(access, { identity, from, authorization: authorization?.toString() });
 }
 
-/** Reports about the cluster as messages. What a client gets is the message itself, whose type fits that of the report. */
+/**
+ * Converts a cluster report to its message. Clients use the message directly, since its type is compatible with the
+ * report's.
+ */
 function writeClusterReport(report: ClusterReport): StatusResponse {
   const { nodes, heldBackBy, map } = report;
   return { ...report, nodes: nodes.map(writeNodeReport), heldBackBy: [...heldBackBy], map: map && writeMap(map) };
@@ -344,7 +351,7 @@ function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][n
   return { ...group, positions: group.positions.map((position) => ({ ...position })) };
 }
 
-/** What nodes have done, as messages. What a client gets is the message itself, whose type fits. */
+/** Converts a node's activity to its message. Clients use the message directly, since its type is compatible. */
 function writeActivity(activity: NodeActivity): NodeActivityResponse {
   const { nodeId, nowMs, samples, slow, busiest, largest, clients, events } = activity;
   return {
@@ -362,9 +369,9 @@ function writeActivity(activity: NodeActivity): NodeActivityResponse {
 const TELL_MS = 200;
 
 /**
- * The Scrub call of the Cluster service: begins a scrub of this node and tells how far it is until it is over.
+ * Serves the Scrub call of the Cluster service: starts a scrub of this node and streams its progress until it finishes.
  *
- * A caller that hangs up does not end the scrub.
+ * The scrub continues if the caller disconnects.
  */
 function serveScrub(admin: ClusterAdmin, call: ServerWritableStream<ScrubRequest, ScrubResponse>): void {
   let run: ScrubRun;

@@ -1,11 +1,14 @@
 /**
- * The cluster that a client or a forwarding node belongs to: the first that has answered it. An address may belong to another cluster by
- * now, and neither end of a session is to take that one for it.
+ * Binds a client or a forwarding node to one cluster: the first that responded to it. An address may later belong to
+ * another cluster, and neither end of a session may mistake that one for the original.
  */
 export interface ClusterBond {
-  /** Empty until it is known. */
+  /** The cluster id, which is empty until it is known. */
   readonly id: string;
-  /** Whether a node of that cluster may be asked. @param clusterId empty: it does not say, as nodes of release 0.1 */
+  /**
+   * Returns whether requests may be sent to a node of that cluster.
+   * @param clusterId Empty if the node does not report it, as in release 0.1.
+   */
   accepts(clusterId: string): boolean;
 }
 
@@ -18,7 +21,7 @@ export class FirstCluster implements ClusterBond {
   }
 }
 
-/** Of a node, which knows its cluster from elsewhere. */
+/** Creates the bond of a node, which knows its cluster id independently. */
 export function bondTo(clusterId: () => string): ClusterBond {
   return {
     get id() {

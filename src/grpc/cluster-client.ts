@@ -1,4 +1,4 @@
-/** The Cluster service as a client calls it. Every call opens a connection of its own and closes it. */
+/** Implements the client side of the Cluster service. Each call opens and closes its own connection. */
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -16,10 +16,16 @@ import { callUnary } from './unary.js';
 import { readUserReport, writeUserSetting } from './user-messages.js';
 
 const METHODS = serviceDefinition(ClusterDefinition);
-/** A node that is busy takes longer than one round trip; one that is off or paused is not waited for. */
+/**
+ * The connect timeout. It allows a busy node more than one round trip, without waiting long for one that is off or
+ * paused.
+ */
 const CONNECT_TIMEOUT_MS = 2_000;
 
-/** All reject with a DcacheError. Addresses are host:port of client ports; without a dialer connections are plain. */
+/**
+ * Fetches the cluster report. All functions here reject with a DcacheError and take the host:port of a client port.
+ * Without a dialer, connections are plaintext.
+ */
 export function fetchClusterReport(address: string, timeoutMs: number, dialer?: Dialer): Promise<ClusterReport> {
   return withChannel(address, dialer, (client) => callUnary(client, METHODS.status, {}, { peer: address, timeoutMs }));
 }
@@ -30,7 +36,7 @@ export function fetchNodeReport(address: string, timeoutMs: number, dialer?: Dia
   );
 }
 
-/** @param withinMs only samples of the last so many milliseconds; 0: all there are */
+/** @param withinMs Returns only samples from the last this many ms, or all if 0. */
 export async function fetchActivity(
   address: string,
   withinMs: number,
@@ -43,7 +49,7 @@ export async function fetchActivity(
   return nodes;
 }
 
-/** The same of that node alone. */
+/** Works like `fetchActivity`, for that node only. */
 export function fetchNodeActivity(
   address: string,
   withinMs: number,
@@ -71,7 +77,10 @@ export async function restartNode(address: string, nodeId: string, timeoutMs: nu
   await change(address, METHODS.restartNode, { nodeId }, timeoutMs, dialer);
 }
 
-/** Resolves with the nodes that have not accepted. @param clusterId empty, except from the node that tells the others */
+/**
+ * Resolves with the nodes that did not accept the stop request.
+ * @param clusterId Empty, except when a node relays the request to the others.
+ */
 export async function stopCluster(
   address: string,
   clusterId: string,
@@ -131,7 +140,7 @@ export async function listUsers(address: string, timeoutMs: number, dialer?: Dia
   return users.map(readUserReport);
 }
 
-/** Undefined: that node does not know it. */
+/** Fetches a script by its digest. Resolves with undefined if that node does not have it. */
 export async function findScript(
   address: string,
   digest: string,
@@ -145,8 +154,8 @@ export async function findScript(
 }
 
 /**
- * A call that changes something. Rejects with UNREACHABLE only when it has not been sent: there is a connection first, and whatever becomes of
- * that later leaves the outcome unknown.
+ * Makes a call that changes state. It rejects with UNREACHABLE only if the call was not sent: the connection is
+ * established first, and any later failure leaves the outcome unknown.
  */
 function change<Request, Response>(
   address: string,
@@ -160,7 +169,10 @@ function change<Request, Response>(
   );
 }
 
-/** Rejects with UNREACHABLE, and soon, when the node is off or paused: another one can be asked. */
+/**
+ * Connects before making the call. Rejects promptly with UNREACHABLE if the node is off or paused, so that another node
+ * can be tried.
+ */
 function withConnection<T>(
   address: string,
   timeoutMs: number,

@@ -1,4 +1,7 @@
-/** gRPC server reflection: tells tools such as grpcurl which services the client port has, and their schemas. */
+/**
+ * Implements gRPC server reflection, which lists the client port's services and their schemas for tools such as
+ * grpcurl.
+ */
 import { status, type ServerDuplexStream } from '@grpc/grpc-js';
 import { asDcacheError } from '../base/errors.js';
 import { SCHEMA_FILES, type SchemaFile } from './generated/descriptors.js';
@@ -11,7 +14,7 @@ const SERVED = ['dcache.v1.Kv', 'dcache.v1.Cluster', 'grpc.health.v1.Health', 'g
 type Question = ServerReflectionRequest['messageRequest'];
 type Answer = NonNullable<ServerReflectionResponse['messageResponse']>;
 
-/** Answers questions, serialised ServerReflectionRequests, until the caller has no more. */
+/** Replies to serialised ServerReflectionRequests until the caller ends the stream. */
 export function serveReflection(call: ServerDuplexStream<Buffer, Buffer>): void {
   call.on('data', (bytes: Buffer) => {
     try {

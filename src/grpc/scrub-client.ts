@@ -1,4 +1,4 @@
-/** The Scrub call as a client makes it. */
+/** Implements the client side of the Scrub call. */
 import type { ScrubProgress } from '../actors/data/data-plane.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -11,8 +11,9 @@ import { fromGrpcError } from './status.js';
 const METHODS = serviceDefinition(ClusterDefinition);
 
 /**
- * Has the node at `address` scrub everything that it holds, however long that takes. Resolves with what came of it.
- * @param onProgress called a few times a second. Rejects with a DcacheError.
+ * Makes the node at `address` scrub all its data, without a timeout, and resolves with the result. Rejects with a
+ * DcacheError.
+ * @param onProgress Called a few times per second.
  */
 export async function scrubNode(
   address: string,

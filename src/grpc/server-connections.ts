@@ -1,11 +1,13 @@
 /**
- * The connections of a gRPC server. They are accepted here and not by grpc-js, so that a guard sees them first.
+ * Manages the connections of a gRPC server. They are accepted here instead of by grpc-js, so that the port guard sees
+ * them first.
  *
- * The end is ours as well. That of grpc-js cuts off what is under way: it says goodbye to all connections at once, and the next keepalive ping
- * of either end, which HTTP/2 refuses from then on, is taken for a dead connection (grpc-node, issue 3068). And it ends connections by force
- * only where channelz counts them. So goodbye is said when no call is under way any more, and force is ours.
+ * Shutdown is also handled here, because that of grpc-js aborts calls in flight. It sends GOAWAY on all connections at
+ * the same time, and HTTP/2 then refuses the next keepalive ping from either end, which is taken for a dead connection
+ * (grpc-node, issue 3068). It also force-closes connections only if channelz tracks them. So this module sends GOAWAY
+ * only when no call is in flight, and does its own force-closing.
  *
- * The HTTP/2 server is private in grpc-js: where a later version has moved it, its own end is what remains.
+ * The HTTP/2 server is private in grpc-js. If a later version moves it, shutdown falls back to that of grpc-js.
  */
 import { lookup } from 'node:dns/promises';
 import { EventEmitter } from 'node:events';
@@ -20,7 +22,7 @@ import { MARK } from '../links/data/frame.js';
 import { OPEN_PORT, type OnConnection, type PortGuard } from '../security/port-guard.js';
 import { widenConnectionWindows } from './session/session-server.js';
 
-/** How long connections without a call may take to say goodbye, and to end then. */
+/** How long idle connections may take to exchange GOAWAY, and then to close. */
 const GOODBYE_MS = 200;
 
 class ServerConnections {
@@ -28,9 +30,9 @@ class ServerConnections {
   private readonly sockets = new AcceptedSockets();
   private readonly accept: (socket: Socket) => void;
   private readonly sessions = new Set<ServerHttp2Session>();
-  /** By address and port of the other end, as grpc-js calls it. */
+  /** The identities by remote address and port, in the format that grpc-js uses. */
   private readonly identities = new Map<string, Identity>();
-  /** Under way, and links. */
+  /** The number of calls in progress plus open links. */
   private calls = 0;
   private onIdle: () => void = () => undefined;
 
@@ -64,7 +66,7 @@ class ServerConnections {
     return this.identities.get(peer);
   }
 
-  /** Resolves with the port. A name may have several addresses: all are listened on. */
+  /** Listens on all addresses that the host name resolves to, and resolves with the port. */
   async listen(host: string, port: number): Promise<number> {
     const addresses = isIP(host) > 0 ? [host] : (await lookup(host, { all: true })).map(({ address }) => address);
     let bound = port;
@@ -81,7 +83,7 @@ class ServerConnections {
     return bound;
   }
 
-  /** Accepts no more connections. Resolves when no call is under way, at the latest after `graceMs`, with whether that is so. */
+  /** Stops accepting connections. Resolves with true once no call is in progress, or with false after `graceMs`. */
   async drain(graceMs: number): Promise<boolean> {
     this.stopListening();
     if (this.calls === 0) return true;
@@ -102,7 +104,10 @@ class ServerConnections {
     for (const session of this.sessions) session.destroy(undefined, constants.NGHTTP2_CANCEL);
   }
 
-  /** HTTP/2 leaves a session that has ended to the other end, which may never hear of it. */
+  /**
+   * Closes the remaining sockets. HTTP/2 leaves the closing of a finished session to the other end, which may never
+   * learn of it.
+   */
   endSockets(): Promise<void> {
     return this.sockets.end(GOODBYE_MS);
   }
@@ -125,7 +130,7 @@ class ServerConnections {
   }
 }
 
-/** Tells how the other end begins, and takes nothing from the socket. */
+/** Peeks at the first byte from the other end without consuming it. */
 function onFirstByte(socket: Socket, then: (byte: number | undefined) => void): void {
   socket.on('error', () => socket.destroy());
   socket.once('data', (bytes: Buffer) => {
@@ -139,9 +144,9 @@ function onFirstByte(socket: Socket, then: (byte: number | undefined) => void): 
 const connections = new WeakMap<Server, ServerConnections>();
 
 /**
- * Binds `server` to `address` (host:port) and resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID, naming the
- * address and `flag`, by which another one is chosen.
- * @param onLink takes connections that speak in frames and not in HTTP/2; left out: there are none
+ * Binds `server` to `address` (host:port) and resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID,
+ * naming the address and the `flag` that selects another one.
+ * @param onLink Receives connections that use link frames instead of HTTP/2. If omitted, the port accepts no links.
  */
 export async function bindGrpcServer(
   server: Server,
@@ -163,7 +168,7 @@ export async function bindGrpcServer(
   }
 }
 
-/** Who makes that call; a stranger when its connection has ended. */
+/** Returns the caller's identity, which is unauthenticated if its connection has closed. */
 export function identityOf(server: Server, call: { getPeer(): string }): Identity {
   return connections.get(server)?.identityOf(call.getPeer()) ?? UNAUTHENTICATED_IDENTITY;
 }
@@ -178,14 +183,14 @@ function listenError(error: unknown, address: string, flag: string): DcacheError
   return new DcacheError('CONFIG_INVALID', told, { cause: error });
 }
 
-/** At once, without a word to anybody. */
+/** Closes the server and its connections immediately, without notifying peers. */
 export function hangUpGrpcServer(server: Server): void {
   const open = connections.get(server);
   open?.stopListening();
   open?.cutOff();
 }
 
-/** Lets calls under way finish for at most `graceMs`, then cuts them off. No connection is left afterwards. */
+/** Lets calls in flight finish for up to `graceMs`, then aborts them. No connection remains afterwards. */
 export async function closeGrpcServer(server: Server, graceMs: number): Promise<void> {
   const open = connections.get(server);
   const isIdle = await open?.drain(graceMs);

@@ -1,7 +1,7 @@
 /**
- * Turns what ts-proto generates ("generic definitions") into what grpc-js takes, without copying the encoded bytes once
- * more: `finish()` gives a fresh array of exactly the message, and a Buffer can be laid over it. Decoded `bytes` fields are
- * views of the message, which grpc-js hands over and never touches again.
+ * Converts the "generic definitions" that ts-proto generates into grpc-js definitions without an extra copy of the
+ * encoded bytes: `finish()` returns a fresh array of exactly the message, which a Buffer can wrap. Decoded `bytes`
+ * fields are views of the message, which grpc-js hands over and never touches again.
  */
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import { DcacheError, reasonOf } from '../base/errors.js';
@@ -53,8 +53,8 @@ export function serviceDefinition<Methods extends object>(
 }
 
 /**
- * As `serviceDefinition`, but a handler is given the bytes of a request: what cannot be decoded is then an error of ours, with a
- * code, where grpc-js would answer INTERNAL.
+ * Works like `serviceDefinition`, but passes handlers the raw request bytes. A decoding failure is then a dcache error
+ * with its own code, where grpc-js would return INTERNAL.
  */
 export function undecodedDefinition<Methods extends object>(service: GenericService<Methods>): ServiceDefinition {
   const definitions = Object.entries(serviceDefinition(service)).map(([name, definition]) => [
@@ -64,7 +64,7 @@ export function undecodedDefinition<Methods extends object>(service: GenericServ
   return Object.fromEntries(definitions) as ServiceDefinition;
 }
 
-/** Throws INVALID_ARGUMENT when `bytes` is no such message. */
+/** Decodes a request. Throws INVALID_ARGUMENT if `bytes` is not a valid message. */
 export function decodeRequest<T>(codec: { decode(bytes: Uint8Array): T }, bytes: Uint8Array): T {
   try {
     return codec.decode(bytes);

@@ -1,10 +1,13 @@
-/** Errors of the table as gRPC statuses and back. The code travels in the trailing metadata `dcache-code`. */
+/**
+ * Converts between the error table's errors and gRPC statuses. The error code is carried in the trailing metadata
+ * `dcache-code`.
+ */
 import { Metadata, status, type ServiceError, type StatusObject } from '@grpc/grpc-js';
 import { asDcacheError, DcacheError, ERRORS, isErrorCode, type ErrorCode } from '../base/errors.js';
 
 const CODE_KEY = 'dcache-code';
 
-/** What a server ends a call with. An INTERNAL error tells the peer no more than that. */
+/** Returns the status with which a server ends a failed call. An INTERNAL error reveals no details to the peer. */
 export function toGrpcStatus(error: unknown): Pick<StatusObject, 'code' | 'details' | 'metadata'> {
   const { code, message } = asDcacheError(error);
   const metadata = new Metadata();
@@ -17,7 +20,10 @@ export function isServiceError(error: unknown): error is ServiceError {
   return error instanceof Error && 'code' in error && 'details' in error && 'metadata' in error;
 }
 
-/** What a failed call means to its caller. @param peer whom was asked, for the message. */
+/**
+ * Converts the error of a failed call for its caller.
+ * @param peer The peer that was called, for the message.
+ */
 export function fromGrpcError(error: unknown, peer: string): DcacheError {
   if (!isServiceError(error)) return asDcacheError(error);
   const sent = error.metadata?.get(CODE_KEY)[0];
@@ -27,14 +33,14 @@ export function fromGrpcError(error: unknown, peer: string): DcacheError {
 }
 
 /**
- * What grpc-js says of a call that the server turned away, because it was about to stop: nothing of it was looked at (RFC 9113, section
- * 8.7), so nothing is unknown.
+ * The grpc-js message for a call that a stopping server refused. The call was not processed at all (RFC 9113, section
+ * 8.7), so its outcome is known.
  */
 export const REFUSED = 'Stream refused by server';
 
 /**
- * What has become of a call with an effect that was sent and has failed. To gRPC a connection that breaks under a call is UNAVAILABLE as well as
- * one that cannot be made, but then the call may be done.
+ * Converts the failure of a state-changing call that was sent. gRPC reports UNAVAILABLE both when it cannot connect and
+ * when a connection breaks during a call, but in the second case the call may have taken effect.
  */
 export function lostChange(error: unknown, peer: string): DcacheError {
   const failure = fromGrpcError(error, peer);
@@ -44,7 +50,7 @@ export function lostChange(error: unknown, peer: string): DcacheError {
   return new DcacheError('OUTCOME_UNKNOWN', message, { cause: error });
 }
 
-/** What a status means that did not come from a dcache node, but from gRPC itself. */
+/** Interprets a status that came from gRPC itself rather than from a dcache node. */
 function meaningOf(grpcCode: status, peer: string, details: string): readonly [ErrorCode, string] {
   if (grpcCode === status.UNAVAILABLE) return ['UNREACHABLE', `${peer} is unreachable (${details})`];
   if (grpcCode === status.DEADLINE_EXCEEDED) {

@@ -1,7 +1,7 @@
 /**
- * Services that probes and tools ask for, not clients: grpc.health.v1 and reflection. The code of reflection and the schemas are loaded with the
- * first such call, so that a node which nobody asks does not carry them. Health is there from the start: probes go on while the files of the
- * package are replaced.
+ * Provides the services used by probes and tools rather than clients: grpc.health.v1 and reflection. The reflection
+ * code and the schemas are loaded on first use, so that a node does not otherwise hold them in memory. Health is loaded
+ * at startup, because probes continue while the package's files are being replaced.
  */
 import type {
   MethodDefinition,
@@ -23,14 +23,14 @@ import { toGrpcStatus } from './status.js';
 
 const same = (bytes: Buffer): Buffer => bytes;
 
-/** A method whose messages stay bytes until its code is there. */
+/** Defines a method whose messages stay raw bytes until its code is loaded. */
 function rawMethod(path: string, requestStream: boolean, responseStream: boolean): MethodDefinition<Buffer, Buffer> {
   const [requestSerialize, requestDeserialize, responseSerialize, responseDeserialize] = [same, same, same, same];
   const codecs = { requestSerialize, requestDeserialize, responseSerialize, responseDeserialize };
   return { path, requestStream, responseStream, ...codecs };
 }
 
-/** `v1alpha` is what older tools ask for; it says the same with the same messages. */
+/** Older tools request `v1alpha`, which has the same messages and semantics. */
 const REFLECTION_PATHS = ['v1', 'v1alpha'].map(
   (version) => `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`,
 );
@@ -72,14 +72,14 @@ function endsCall(call: { emit(event: 'error', status: object): boolean }): (err
   return (error) => void call.emit('error', toGrpcStatus(asDcacheError(error)));
 }
 
-/** How often a watched state is looked at. */
+/** The polling interval for a watched health status. */
 const LOOK_MS = 500;
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = HealthCheckResponse_ServingStatus;
 
 /**
- * grpc.health.v1: whether this node serves, as load balancers and probes ask.
- *
- * @param request a serialised HealthCheckRequest. Throws NOT_FOUND for a service that is not here, INVALID_ARGUMENT.
+ * Implements the grpc.health.v1 check, which tells load balancers and probes whether this node is serving. Throws
+ * NOT_FOUND for an unknown service, or INVALID_ARGUMENT.
+ * @param request A serialised HealthCheckRequest.
  */
 function checkHealth(cache: RpcServer, request: Buffer): Buffer {
   const { service } = decodeRequest(HealthCheckRequest, request);
@@ -88,7 +88,7 @@ function checkHealth(cache: RpcServer, request: Buffer): Buffer {
   return encode(status);
 }
 
-/** Says the state of a service at once and after each change, until the caller hangs up. */
+/** Sends a service's status immediately and after each change, until the caller disconnects. */
 function watchHealth(cache: RpcServer, call: ServerWritableStream<Buffer, Buffer>): void {
   const { service } = decodeRequest(HealthCheckRequest, call.request);
   let told: HealthCheckResponse_ServingStatus | undefined;
@@ -103,7 +103,10 @@ function watchHealth(cache: RpcServer, call: ServerWritableStream<Buffer, Buffer
   look();
 }
 
-/** The Cluster service answers as long as the node is there; a client that names no service means the cache. */
+/**
+ * Returns a service's status. The Cluster service is serving as long as the node runs. An empty service name means the
+ * cache.
+ */
 function statusOf(cache: RpcServer, service: string): HealthCheckResponse_ServingStatus {
   switch (service) {
     case '':

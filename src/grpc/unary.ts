@@ -1,10 +1,12 @@
-/** One unary call as a promise, with a deadline and errors of the table. */
+/** Wraps a unary call in a promise, with a deadline and errors from the error table. */
 import { Metadata, type Client, type MethodDefinition } from '@grpc/grpc-js';
 import { fromGrpcError, lostChange } from './status.js';
 
 /**
- * @param options.peer whom is asked, for error messages. @param options.changes whether the call has an effect, and is made on a connection
- * that stands: then a lost answer means that it may be done. Rejects with a DcacheError.
+ * Makes a unary call. Rejects with a DcacheError.
+ * @param options.peer The peer that is called, for error messages.
+ * @param options.changes Whether the call changes state and is made on an established connection, in which case a lost
+ *   reply means that it may have taken effect.
  */
 export function callUnary<Request, Response>(
   client: Client,

@@ -1,4 +1,4 @@
-/** Users, and what is asked of them, as messages. */
+/** Converts users and user requests to and from messages. */
 import { copyBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { isRole, ROLES, type Role } from '../cluster/users/users.js';
@@ -23,7 +23,9 @@ function writePassword(password: UserSetting['password']): SetUserRequest['passw
   }
 }
 
-/** Keeps nothing of the message itself, which holds the password. Throws INVALID_ARGUMENT. */
+/**
+ * Converts a user setting, keeping no reference to the message, which contains the password. Throws INVALID_ARGUMENT.
+ */
 export function readUserSetting({ name, role, keys, channels, password }: SetUserRequest): UserSetting {
   return {
     name,

@@ -1,15 +1,17 @@
 /**
- * What a page asks of a node in the body of a POST: keys do not belong into addresses, which logs, proxies and histories keep.
+ * Reads the web dashboard's requests from POST bodies. Keys do not belong in URLs, which logs, proxies and browser
+ * histories retain.
  *
- * Pages of other places may not ask. Their browser asks first whether JSON may be sent, which nobody allows them. And a page whose own name has been
- * made to lead here names itself in `host`: where everybody may read, only names are taken that are no stranger's.
+ * Cross-origin pages are refused. Their browser sends a CORS preflight before posting JSON, which is never granted. A
+ * page that uses DNS rebinding reveals its own name in `host`, so where anonymous reads are allowed, only host names
+ * that no outsider can control are accepted.
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { LIMITS } from '../base/limits.js';
 
-/** A key in JSON, each byte written out. */
+/** The body size limit, which fits a key in JSON with every byte escaped. */
 const MAX_BYTES = 6 * LIMITS.maxKeyBytes + 1024;
 
 export class Refusal {
@@ -24,7 +26,7 @@ export class Refusal {
 
 export type Question = Readonly<Record<string, unknown>>;
 
-/** Resolves with the object in the body, or with what is wrong. Rejects when the connection breaks. */
+/** Resolves with the JSON object in the body, or with a refusal. Rejects if the connection breaks. */
 export async function readQuestion(request: IncomingMessage): Promise<Question | Refusal> {
   if (!/^application\/json\b/i.test(request.headers['content-type'] ?? '')) {
     return new Refusal(415, 'send JSON, with the header content-type: application/json');
@@ -45,7 +47,10 @@ export async function readQuestion(request: IncomingMessage): Promise<Question |
   return new Refusal(400, 'the request body is not a JSON object');
 }
 
-/** Whether that is a name by which only people of this network know a machine. @param known names of this node */
+/**
+ * Returns whether the host is a name that only the local network can use for a machine.
+ * @param known The names of this node.
+ */
 export function isOwnName(host: string | undefined, known: readonly string[]): boolean {
   const name = (host ?? '')
     .replace(/:\d+$/, '')

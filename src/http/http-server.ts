@@ -1,7 +1,8 @@
 /**
- * The node's HTTP port, for looking only: / shows people the cluster, from /overview.json; /metrics; /healthz, whether the node serves; /readyz,
- * whether others may be stopped next; /livez, whether the process answers. /key.json and /keys.json, which are asked by POST, show keys
- * to the page. Bounds what a client can make it hold.
+ * Serves the node's read-only HTTP port. / is the web dashboard, which reads /overview.json. /metrics has the metrics.
+ * /healthz reports whether the node is serving, /readyz whether another node may be stopped next, and /livez whether
+ * the process responds. /key.json and /keys.json, requested by POST, show keys to the dashboard. The memory that a
+ * client can make the server hold is bounded.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
@@ -25,36 +26,40 @@ import { authContextWith } from '../security/basic-login.js';
 import type { PortGuard } from '../security/port-guard.js';
 import { LIMITS } from '../base/limits.js';
 
-/** The answer to one question about a node. `details` are shown either way. */
+/** The result of one health check of a node. `details` are shown in either case. */
 export type Health =
   | { readonly ready: true; readonly details?: LogFields }
   | { readonly ready: false; readonly reason: string; readonly details?: LogFields };
 
 export interface HttpServerOptions {
-  /** Loopback if left out. */
+  /** Defaults to loopback. */
   readonly host?: string;
-  /** 0 takes any free port. */
+  /** 0 selects any free port. */
   readonly port: number;
   readonly health: () => Health;
   readonly readiness: () => Health;
   readonly metrics: () => Promise<{ readonly contentType: string; readonly body: string }>;
-  /** What the page shows. @param sinceMs it knows what was before. @param authContext undefined while nobody knows who may what */
+  /**
+   * Returns the dashboard's data.
+   * @param sinceMs The dashboard already has the data from before this time.
+   * @param authContext Undefined while the users are not yet known.
+   */
   readonly overview: (sinceMs: number, authContext: AuthContext | undefined) => Promise<Overview>;
-  /** Undefined: no keys are shown. */
+  /** If undefined, no keys are shown. */
   readonly keys?: Pick<KeyLookup, 'find' | 'list'>;
   readonly showsKeysToUsersOnly?: boolean;
-  /** By which others know this node. */
+  /** The host names by which others know this node. */
   readonly hostNames?: readonly string[];
   readonly logger: Logger;
   readonly guard?: PortGuard;
-  /** Who may look; everybody if left out. */
+  /** Controls who may read. If omitted, access is unrestricted. */
   readonly access?: Access;
 }
 
 export interface HttpServer {
   readonly host: string;
   readonly port: number;
-  /** Stops listening and lets requests under way end, for at most a second. */
+  /** Stops listening and allows requests in flight up to a second to complete. */
   close(): Promise<void>;
 }
 
@@ -88,9 +93,9 @@ interface Asked {
 }
 
 interface Route {
-  /** What a caller has to be allowed, where the cluster knows its users; undefined: probes have no user. */
+  /** The role that the caller needs if the cluster has users. Undefined for probes, which are unauthenticated. */
   readonly needs: Role | undefined;
-  /** It has a question in its body. */
+  /** Set if the route takes its query in the request body. */
   readonly method?: 'POST';
   readonly answer: (options: HttpServerOptions, asked: Asked) => Reply | Promise<Reply>;
 }
@@ -135,7 +140,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
   '/livez': { needs: undefined, answer: () => json(200, { status: 'live' }) },
 };
 
-/** Where nobody is asked who he is, everybody may see them, but for pages of other places. */
+/** Runs a key lookup. Without authentication, keys are visible to all clients except cross-origin pages. */
 async function showKeys(
   authContext: AuthContext | undefined,
   show: (authContext: AuthContext) => Promise<object> | undefined,
@@ -150,7 +155,7 @@ async function showKeys(
   }
 }
 
-/** Of connections that stand. */
+/** The identities of open connections. */
 const identities = new WeakMap<Socket, Identity>();
 
 async function reply(request: IncomingMessage, options: HttpServerOptions): Promise<Reply> {
@@ -183,7 +188,10 @@ async function reply(request: IncomingMessage, options: HttpServerOptions): Prom
   return route.answer(options, { query: new URLSearchParams(), question, authContext });
 }
 
-/** Who asks; undefined where that does not matter, or is not known yet. Or what he is told instead. */
+/**
+ * Authenticates a request. Returns its AuthContext, an error reply, or undefined if the route needs no role or the
+ * users are not yet known.
+ */
 async function admit(
   { headers, socket }: IncomingMessage,
   { needs }: Route,
@@ -224,7 +232,7 @@ async function handle(request: IncomingMessage, response: ServerResponse, option
   response.end(request.method === 'HEAD' ? undefined : body);
 }
 
-/** The error to show for one of listen(); the system's own does not say what to do. */
+/** Converts a listen() error into one that says what to do, which the system's error does not. */
 function listenError(error: NodeJS.ErrnoException, host: string, port: number): DcacheError {
   const where = `HTTP port ${port} on ${host}`;
   switch (error.code) {
@@ -261,8 +269,8 @@ async function listen(server: Server, host: string, port: number): Promise<Addre
 }
 
 /**
- * Bounds the connections of a server: one more takes the place of the oldest that asks for nothing, so that whoever keeps connections open for
- * later does not keep a health check out.
+ * Bounds a server's connections. A new connection evicts the oldest idle one, so that clients holding connections open
+ * cannot lock out a health check.
  */
 class IdleEviction {
   private readonly open = new Set<Socket>();
@@ -292,7 +300,7 @@ async function close(server: Server, sockets: AcceptedSockets): Promise<void> {
   await closed;
 }
 
-/** Puts the guard before everybody who hears of a connection. */
+/** Inserts the port guard before all connection listeners. */
 function guardConnections(server: Server, guard: PortGuard): void {
   const serve = server.listeners('connection') as ((socket: Socket) => void)[];
   server.removeAllListeners('connection');
@@ -305,7 +313,9 @@ function guardConnections(server: Server, guard: PortGuard): void {
   );
 }
 
-/** @throws {DcacheError} PORT_IN_USE or CONFIG_INVALID when the port cannot be opened; nothing is left open then */
+/**
+ * @throws {DcacheError} PORT_IN_USE or CONFIG_INVALID if the port cannot be opened. Nothing is left open in that case.
+ */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   const { host = DEFAULT_HOST, logger, guard } = options;
   const limit = new IdleEviction();
@@ -340,7 +350,7 @@ interface Page {
 const BODY = '<noscript>This page needs JavaScript. <code>dcache top</code> shows the same in a terminal.</noscript>';
 let page: Page | undefined;
 
-/** The page of a node, which shows the cluster (src/page/cluster.ts). */
+/** Returns the node's web dashboard (src/page/cluster.ts). */
 function clusterPage(): Page {
   page ??= readPage();
   return page;

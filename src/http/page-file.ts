@@ -1,17 +1,17 @@
 /**
- * A page as one file that loads nothing: its script and its style are in it, from bundle/page. Its policy allows that script and no other, whatever
- * found its way around the escaping.
+ * Builds a self-contained page, with its script and style from bundle/page inlined. Its content security policy allows
+ * only that script, even if something gets past the escaping.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 
 export interface PageDeps {
-  /** Of its script and style in bundle/page. */
+  /** The name of the page's script and style in bundle/page. */
   readonly name: 'cluster' | 'report';
-  /** Markup already, like `body`. */
+  /** The title as ready-made markup, like `body`. */
   readonly title: string;
   readonly body: string;
-  /** Whether it may ask where it came from. */
+  /** Whether the page may send requests to its own origin. */
   readonly asks: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The connections that a port has accepted, whatever has become of them: in use, in the middle of a handshake, or silent since they began. A server
- * of Node waits for the other end of each when it closes, and the other end may be a program that is frozen.
+ * Tracks every connection that a port has accepted, whether it is in use, in a handshake, or has been silent from the
+ * start. When a Node server closes, it waits for the other end of each connection, which may be a frozen client.
  */
 import type { Server, Socket } from 'node:net';
 
@@ -14,7 +14,10 @@ export class AcceptedSockets {
     });
   }
 
-  /** Resolves when all have ended: by themselves within `graceMs`, or by force. To be called when the port accepts no more. */
+  /**
+   * Resolves when all connections have closed, either by themselves within `graceMs` or by force. Call it once the port
+   * has stopped accepting.
+   */
   async end(graceMs: number): Promise<void> {
     const ended = [...this.open].map((socket) => new Promise((resolve) => socket.once('close', resolve)));
     const timer = setTimeout(() => {

@@ -1,6 +1,6 @@
 /**
- * So many bytes may be in use at a time; who asks for more gets it when nothing else is in use. Who asks first is served first, so that
- * a large request is not overtaken for ever.
+ * This module limits how many bytes may be in use at a time. A request above the limit is granted when nothing else is
+ * in use. Requests are served in FIFO order, so a large one cannot starve.
  */
 
 interface Waiting {
@@ -22,7 +22,8 @@ export class ByteBudget {
   }
 
   /**
-   * Calls `onGranted` when `bytes` are free, perhaps at once. @returns gives them back, or ends the wait; idempotent.
+   * Calls `onGranted` when `bytes` are free, possibly synchronously.
+   * @returns An idempotent function that releases the bytes or cancels the wait.
    */
   take(bytes: number, onGranted: () => void): () => void {
     const request: Waiting = { bytes, onGranted };

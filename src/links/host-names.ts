@@ -1,16 +1,17 @@
 /**
- * Addresses of host names, for every connection that a thread makes. A name server that does not answer keeps a look-up, and one of the few
- * threads that Node has for them, for ten seconds and more, and whoever connects again and again would begin another one each time. So there is
- * one look-up a name at a time, and while there is no new answer the last one is used: whoever listens at an old address has to say who he is.
+ * This module resolves host names for every connection that a thread makes. An unresponsive name server blocks a
+ * lookup, and one of Node's few lookup threads, for ten seconds or more, and every reconnect attempt would start
+ * another. There is therefore one lookup per name at a time, and the last result is used until a new one arrives.
+ * Whatever listens at a stale address still has to identify itself.
  */
 import { lookup, type LookupAddress } from 'node:dns';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 
-/** How long an answer is waited for when there is an old one, or another way to one. */
+/** How long a lookup is awaited when there is a cached result or another way to resolve the name. */
 const PATIENCE_MS = 200;
-/** Names that are remembered; beyond that those that were asked for first are forgotten. */
+/** The maximum number of cached names. Beyond it, the earliest requested ones are evicted. */
 const MAX_NAMES = 1_000;
 
 export type LookUp = (host: string) => Promise<readonly LookupAddress[]>;
@@ -30,7 +31,7 @@ export class HostNames {
     this.patienceMs = patienceMs;
   }
 
-  /** At least one address. Rejects with what the look-up says when there has never been an answer. */
+  /** Resolves with at least one address. Rejects with the lookup's error if the name has never been resolved. */
   async resolve(host: string): Promise<readonly LookupAddress[]> {
     const known = this.knownOf(host);
     const answer = (known.inProgress ??= this.ask(host, known));
@@ -72,7 +73,7 @@ export class HostNames {
 
 export const hostNames = new HostNames();
 
-/** For sockets of Node (`net.connect`). */
+/** The lookup function for Node's sockets (`net.connect`). */
 export const lookupHost: LookupFunction = (host, options, callback) => {
   hostNames.resolve(host).then(
     (addresses) => {
@@ -85,8 +86,9 @@ export const lookupHost: LookupFunction = (host, options, callback) => {
 };
 
 /**
- * As the system has it. That takes a thread, and all of them may be waiting for names that nobody knows (a program that uses the library has two
- * for this), so after a moment /etc/hosts and the name servers are asked without one: what they know is taken, and nothing else.
+ * Resolves a name with the system resolver. That needs a thread, and all threads may be blocked on unresolvable names
+ * (an application that uses the library has two for this). After a moment, /etc/hosts and the name servers are
+ * therefore queried without a thread. Their results are used, and their failures are ignored.
  */
 function systemLookUp(host: string): Promise<readonly LookupAddress[]> {
   const resolver = new Resolver({ timeout: 2_000, tries: 2 });
@@ -121,7 +123,7 @@ function hostsFile(): string {
   }
 }
 
-/** What a file in the form of hosts(5) has for a name. */
+/** Returns the addresses that a file in hosts(5) format lists for a name. */
 export function addressesIn(hosts: string, host: string): readonly LookupAddress[] {
   return hosts.split('\n').flatMap((line) => {
     const [address = '', ...names] = line.replace(/#.*/, '').trim().toLowerCase().split(/\s+/);

@@ -1,6 +1,7 @@
 /**
- * What has become of a request on a Session that ends without an answer: definitely not done (UNREACHABLE, CANCELLED) until the
- * node may have had all of it (`mayHaveApplied`); from then on a write's outcome is unknown.
+ * This module determines the outcome of a request on a Session that ends without a reply. The request is definitely not
+ * done (UNREACHABLE, CANCELLED) until the node may have received all of it (`mayHaveApplied`). From then on, the
+ * outcome of a write is unknown.
  */
 import { DcacheError } from '../base/errors.js';
 import { isWrite, type KvRequest } from '../store/requests.js';

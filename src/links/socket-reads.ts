@@ -1,7 +1,8 @@
 /**
- * What an accepted socket reads, in memory that all of them share. Node gives each read 64 KiB of fresh memory and a way through its streams, which is a
- * fifth of what a lone get costs a node. Its option `onread` spares both, but is offered only for sockets that one connects oneself. So it is set here
- * behind Node's back; with TLS, and where a later Node has moved it, the socket stays a stream.
+ * This module makes accepted sockets read into one shared buffer. Node gives each read 64 KiB of fresh memory and
+ * passes it through its streams, which is a fifth of the cost of a single get. The `onread` option avoids both, but is
+ * offered only for dialed sockets, so it is set here through Node's internals. With TLS, or if a later Node has changed
+ * those internals, the socket stays a stream.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -10,13 +11,13 @@ import { gathering } from '../actors/runtime/flush-policy.js';
 const INBOX = Buffer.allocUnsafeSlow(64 * 1024);
 
 export interface SocketReader {
-  /** Handed over. */
+  /** Receives bytes that the reader then owns. */
   onBytes(bytes: Buffer): void;
-  /** `inbox[0..count)` is borrowed for the call. */
+  /** Receives `inbox[0..count)`, which is borrowed for the call. */
   onInbox(inbox: Buffer, count: number): void;
 }
 
-/** In place of a listener to 'data'. The socket is paused, resumed and ended as ever. */
+/** Replaces a 'data' listener. The socket is paused, resumed and ended as usual. */
 export function readSocket(socket: Socket, reader: SocketReader): void {
   const onBytes = (bytes: Buffer): void => reader.onBytes(bytes);
   const onCount = (count: number): void => reader.onInbox(INBOX, count);

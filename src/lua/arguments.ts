@@ -1,4 +1,4 @@
-/** How functions of the libraries read what they are given, with Lua's messages for what does not fit. */
+/** Reads the arguments of library functions, with Lua's error messages for invalid ones. */
 import type { Machine } from './machine.js';
 import { LuaTable, LuaError, toNumber, typeOf, type LuaFunction, type Value, type Values } from './values.js';
 
@@ -6,7 +6,7 @@ export class Arguments {
   readonly machine: Machine;
   private readonly name: string;
   readonly values: Values;
-  /** Whoever calls can go on later (pause.ts). */
+  /** Whether the caller can be suspended and resumed (pause.ts). */
   readonly mayPause: boolean;
 
   constructor(machine: Machine, name: string, values: Values, mayPause = false) {
@@ -25,7 +25,7 @@ export class Arguments {
     return this.values[at];
   }
 
-  /** @param otherwise when it is left out */
+  /** @param otherwise The default if the argument is omitted. */
   number(at: number, otherwise?: number): number {
     const value = this.values[at];
     if (value === undefined && otherwise !== undefined) return otherwise;
@@ -34,7 +34,7 @@ export class Arguments {
     return number;
   }
 
-  /** Without what stands behind the point. */
+  /** Reads a number and truncates its fraction. */
   integer(at: number, otherwise?: number): number {
     const whole = Math.trunc(this.number(at, otherwise));
     return Number.isNaN(whole) ? 0 : whole;
@@ -66,7 +66,9 @@ export class Arguments {
     return this.machine.error(`bad argument #${at + 1} to '${name}' (${why})`);
   }
 
-  /** Told without a place, as by functions of C. */
+  /**
+   * Creates the error for a write to a read-only table. It has no source position prefix, like errors from C functions.
+   */
   readOnly(): LuaError {
     return new LuaError('Attempt to modify a readonly table', this.machine.line);
   }
@@ -81,7 +83,7 @@ const CALL_STEPS = 5;
 
 export type Builtin = (args: Arguments) => Values;
 
-/** Functions by name, as a table that scripts cannot change. */
+/** Builds a read-only table of named functions. */
 export function library(
   machine: Machine,
   functions: Readonly<Record<string, Builtin>>,

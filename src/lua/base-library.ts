@@ -1,18 +1,18 @@
-/** The functions of Lua that belong to no table. Without files, output and coroutines. */
+/** Implements Lua's global functions, except those for files, output and coroutines. */
 import type { Arguments, Builtin } from './arguments.js';
 import { compile } from './compile.js';
 import type { Machine } from './machine.js';
 import { CompileError } from './syntax.js';
 import { LuaTable, isTruthy, LuaError, NOTHING, toNumber, typeOf, type Value, type Values } from './values.js';
 
-/** Lua's own bound. */
+/** Lua's own limit. */
 const MOST_RESULTS = 8_000;
 const PROTECT_STEPS = 10;
-/** To throw an error and catch it. */
+/** The cost in steps of throwing and catching an error. */
 const ERROR_STEPS = 50;
 const COMPILE_STEPS = 500;
 const COMPILE_STEPS_A_BYTE = 10;
-/** What a byte of a script's text takes when it is compiled. */
+/** The memory that one byte of source takes once compiled. */
 const COMPILED_BYTES = 64;
 
 function following(machine: Machine, table: LuaTable, key: Value): Values {
@@ -22,7 +22,7 @@ function following(machine: Machine, table: LuaTable, key: Value): Values {
   return found ?? [undefined];
 }
 
-/** @param onError what becomes of the error's value */
+/** @param onError Transforms the error value. */
 function protect(args: Arguments, work: () => Values, onError: (value: Value) => Value): Values {
   const { machine } = args;
   const { depth, line } = machine;
@@ -41,7 +41,7 @@ function protect(args: Arguments, work: () => Values, onError: (value: Value) =>
   }
 }
 
-/** Errors of Redis are tables; here Redis gives their text. */
+/** Unwraps a Redis error, which is a table, to its message, as Redis does here. */
 function messageIn(value: Value): Value {
   const message = value instanceof LuaTable ? value.get('err') : undefined;
   return typeof message === 'string' ? message : value;
@@ -59,7 +59,7 @@ function load(args: Arguments, text: string): Values {
   }
 }
 
-/** In other notations than the decimal one. */
+/** Parses an integer in a base other than 10. */
 function parseInBase(text: string, base: number): number | undefined {
   const digits = text
     .trim()

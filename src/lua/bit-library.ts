@@ -1,7 +1,7 @@
-/** Lua BitOp: operations on 32 bits. */
+/** Implements Lua BitOp, the 32-bit bitwise operations. */
 import type { Arguments, Builtin } from './arguments.js';
 
-/** The lowest 32 bits of a number, as a signed one. */
+/** Returns the low 32 bits of an argument as a signed integer. */
 function bitsOf(args: Arguments, at: number): number {
   const value = args.number(at);
   // Between two whole numbers, the even one.

@@ -1,4 +1,4 @@
-/** The text of a script as a function: its statements, and the functions that it makes. */
+/** Compiles a script's source into a function. This module handles its statements and the functions that it defines. */
 import { assertNever } from '../base/assert.js';
 import { Expressions, type Evaluate } from './expressions.js';
 import type { Machine } from './machine.js';
@@ -9,7 +9,7 @@ import { CompileError, type Block, type Expression, type FunctionBody, type Stat
 import { isTruthy, NOTHING, toNumber, type LuaFunction, type Value, type Values } from './values.js';
 
 type Execute = (frame: Frame) => Outcome;
-/** A block, and what it takes to run it once: whoever runs it counts that. */
+/** A compiled block and the cost in steps of running it once, which the caller must charge. */
 interface Weighed {
   readonly run: Execute;
   readonly steps: number;
@@ -19,7 +19,10 @@ type StatementOf<Type extends Statement['type']> = Extract<Statement, { readonly
 
 const valuesOf = (ended: Ended): Values => (ended === undefined || ended === BREAK ? NOTHING : ended);
 
-/** @param text Latin-1. @throws CompileError */
+/**
+ * @param text The source, in Latin-1.
+ * @throws CompileError if the source is invalid.
+ */
 export function compile(machine: Machine, text: string): LuaFunction {
   const chunk: FunctionBody = { parameters: [], hasRest: true, body: parse(text), line: 0 };
   const keeping = new Keeping();
@@ -71,7 +74,7 @@ class Compiler {
     };
   }
 
-  /** A new local, and how it gets its first value. */
+  /** Declares a local and returns the function that initializes it. */
   private declare(name: string, line: number): Assign {
     const { scope } = this.expressions;
     const { in: list, at } = scope.declare(name);
@@ -88,7 +91,7 @@ class Compiler {
     return weighed;
   }
 
-  /** One that counts by itself. */
+  /** Compiles a block that counts its own steps. */
   private countedBlock(body: Block): Execute {
     const { machine } = this;
     const { run, steps } = this.block(body);
@@ -222,7 +225,7 @@ class Compiler {
     };
   }
 
-  /** What stands on the left of `=`: looked up first, and set when the values are there. */
+  /** Compiles an assignment target. It is resolved first, and assigned once the values have been evaluated. */
   private target(node: Expression): (frame: Frame) => (value: Value) => void {
     const { machine, expressions } = this;
     const { line } = node;
@@ -263,7 +266,7 @@ class Compiler {
     };
   }
 
-  /** @param steps of each time, both conditions included */
+  /** @param steps The cost of one iteration, including both conditions. */
   private repeated(condition: Evaluate, run: Execute, until: Evaluate, steps: number): Execute {
     const { machine } = this;
     const loop = (frame: Frame): Outcome => {
@@ -339,7 +342,7 @@ function cellAt(frame: Frame, place: VariableLocation | undefined): Cell {
   return (place && (place.in === 'kept' ? frame.kept : frame.cells)[place.at]) ?? { value: undefined };
 }
 
-/** A statement that assigns what `values` come to. */
+/** Builds a statement that assigns the results of `values`. */
 function using(values: Execute, assigns: readonly Assign[]): Execute {
   const use = (frame: Frame, ended: Ended): undefined => {
     for (let i = 0; i < assigns.length; i++) assigns[i]?.(frame, valuesOf(ended)[i]);

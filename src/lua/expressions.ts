@@ -1,4 +1,7 @@
-/** Expressions of Lua as functions of JavaScript, made once and run often: nothing is evaluated as text. */
+/**
+ * Compiles Lua expressions into JavaScript closures, which are built once and run many times. No text is ever evaluated
+ * as code.
+ */
 import { assertNever } from '../base/assert.js';
 import { calculate, remainder, type Machine } from './machine.js';
 import type { Outcome } from './pause.js';
@@ -13,19 +16,19 @@ type ExpressionOf<Type extends Expression['type']> = Extract<Expression, { reado
 
 const EVENTS = { '+': '__add', '-': '__sub', '*': '__mul', '/': '__div', '%': '__mod', '^': '__pow' } as const;
 
-/** What an operator, a value or a statement takes by itself. */
+/** The cost in steps of a single operator, value or statement. */
 const PART_STEPS = 0.15;
 const POWER_STEPS = 2;
 const FUNCTION_STEPS = 1;
 
 export class Expressions {
   private readonly machine: Machine;
-  /** Of the function whose text is at its turn. */
+  /** The scope of the function being compiled. */
   scope: Scope;
-  /** Of a function: what makes it when its text is run. */
+  /** Compiles a function body into code that creates the closure at run time. */
   private readonly functionOf: (made: FunctionBody) => (frame: Frame) => LuaFunction;
   private level = 0;
-  /** Of the text that is at its turn: what it takes to run it once, in steps. */
+  /** The cost in steps of running the code being compiled once. */
   private steps = 0;
 
   constructor(machine: Machine, scope: Scope, functionOf: Expressions['functionOf']) {
@@ -34,7 +37,7 @@ export class Expressions {
     this.functionOf = functionOf;
   }
 
-  /** In a function of its own. */
+  /** Runs `work` in the scope of a nested function. */
   within<Result>(scope: Scope, work: () => Result): Result {
     const around = { scope: this.scope, level: this.level };
     [this.scope, this.level] = [scope, 0];
@@ -43,7 +46,7 @@ export class Expressions {
     return result;
   }
 
-  /** Text that runs more or less often than what is around it, and what it takes each time. */
+  /** Compiles code that runs more or less often than the surrounding code, and returns its cost per run. */
   weighed<Result>(work: () => Result): { readonly made: Result; readonly steps: number } {
     const around = this.steps;
     this.steps = 0;
@@ -53,7 +56,7 @@ export class Expressions {
     return { made, steps };
   }
 
-  /** A level deeper in the text. */
+  /** Runs `work` one nesting level deeper. */
   nested<Result>(work: () => Result): Result {
     this.steps += PART_STEPS;
     this.level++;
@@ -63,12 +66,12 @@ export class Expressions {
     return result;
   }
 
-  /** One value. */
+  /** Compiles an expression that yields one value. */
   one(node: Expression): Evaluate {
     return this.nested(() => this.oneOf(node));
   }
 
-  /** Several values, the last one with all that it gives. */
+  /** Compiles an expression list, in which the last expression yields all its values. */
   all(nodes: readonly Expression[]): EvaluateAll {
     const last = nodes.at(-1);
     if (last === undefined) return () => NOTHING;
@@ -83,7 +86,10 @@ export class Expressions {
     };
   }
 
-  /** As `all` of nothing but a call, which may pause where the function around may (pause.ts). Undefined: they are something else. */
+  /**
+   * Works like `all` for a list that is a single call, which may pause if the enclosing function may (pause.ts).
+   * Returns undefined for any other list.
+   */
   pausing(nodes: readonly Expression[]): ((frame: Frame) => Outcome) | undefined {
     const [node] = nodes;
     if (nodes.length !== 1 || node?.type !== 'call' || node.method !== undefined) return undefined;
@@ -98,7 +104,7 @@ export class Expressions {
     };
   }
 
-  /** How a variable is set that is there. */
+  /** Returns a setter for an existing variable. */
   assign({ in: list, at }: VariableLocation): (frame: Frame, value: Value) => void {
     if (list === 'locals') return (frame, value) => void (frame.locals[at] = value);
     return (frame, value) => {
@@ -107,7 +113,7 @@ export class Expressions {
     };
   }
 
-  /** As Lua names it in messages. */
+  /** Describes an expression as Lua's error messages do. */
   nameOf(node: Expression): string {
     switch (node.type) {
       case 'name': {

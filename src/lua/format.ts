@@ -1,4 +1,4 @@
-/** `string.format`: what C's printf makes of numbers and texts. */
+/** Implements `string.format`, which formats numbers and strings like C's printf. */
 import type { Arguments } from './arguments.js';
 import { exponential, fixed, general, stepsToWrite } from './number-text.js';
 
@@ -6,7 +6,7 @@ const DIRECTIVE = /%([-+ #0]*)(\d*)(?:\.(\d*))?(.?)/gs;
 const MOST_DIGITS = 99;
 const INT64 = 64;
 const DIRECTIVE_STEPS = 8;
-/** That are written in the time of a step. */
+/** The number of digits written per step. */
 const DIGITS_A_STEP = 2;
 
 interface Directive {
@@ -89,13 +89,13 @@ function padded(value: string, kind: string, flags: string, width: number, preci
   return lead + value.slice(lead.length).padStart(width - lead.length, '0');
 }
 
-/** What C makes of a number that is no 64-bit integer. */
+/** Converts a number to a signed 64-bit integer as C does, including out-of-range numbers. */
 export function integerOf(value: number): bigint {
   const isFit = value >= -(2 ** 63) && value < 2 ** 63;
   return isFit ? BigInt(Math.trunc(value)) : -(2n ** 63n);
 }
 
-/** The same for one without a sign; a negative one counts on from the other end. */
+/** Converts a number to an unsigned 64-bit integer as C does. Negative numbers wrap around. */
 function unsignedOf(value: number): bigint {
   if (!(value >= 2 ** 63)) return BigInt.asUintN(INT64, integerOf(value));
   return value < 2 ** 64 ? BigInt(value) : 0n;
@@ -115,7 +115,7 @@ function withSign(text: string, flags: string): string {
   return (flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '') + text;
 }
 
-/** So that Lua reads the same again. */
+/** Quotes a string so that Lua reads it back unchanged. */
 function quoted(text: string): string {
   const safe = text
     .replace(/["\\\n]/g, '\\$&')

@@ -1,6 +1,7 @@
 /**
- * Lua 5.1 as Redis has it: one state, in which scripts run one after the other. Their functions are closures of JavaScript, so that every step
- * of them can be counted and ended. What they find there they cannot change, and they make no globals.
+ * Implements Lua 5.1 as in Redis: one state in which scripts run sequentially. Their functions are JavaScript closures,
+ * so that every step can be counted and the script stopped. Scripts can neither modify the existing globals nor create
+ * new ones.
  */
 import { functionsOf, library } from './arguments.js';
 import { BASE_LIBRARY } from './base-library.js';
@@ -19,7 +20,7 @@ import { LuaTable, type LuaFunction, type Value, type Values } from './values.js
 export class Interpreter {
   readonly machine = new Machine();
 
-  /** @param seed of math.random */
+  /** @param seed The seed for math.random. */
   constructor(seed = 0) {
     const { machine } = this;
     const { globals } = machine;
@@ -47,24 +48,28 @@ export class Interpreter {
     globals.isReadOnly = true;
   }
 
-  /** Of the program around. */
+  /** Sets a global on behalf of the host program. */
   setGlobal(name: string, value: Value): void {
     this.machine.globals.set(name, value);
   }
 
-  /** @param text Latin-1. @throws CompileError */
+  /**
+   * @param text The source, in Latin-1.
+   * @throws CompileError if the source is invalid.
+   */
   compile(text: string): LuaFunction {
     return compile(this.machine, text);
   }
 
-  /** @throws LuaError, Stopped */
+  /** @throws LuaError if the script fails, or Stopped if it exceeds its bounds. */
   run(script: LuaFunction, bounds: Bounds): Value {
     return this.machine.run(bounds, () => script([])[0]);
   }
 
   /**
-   * As `run`, with a pause after about `steps` each time, in which it tells what it has taken since the one before. No other script runs here meanwhile.
-   * @param bounds between two pauses
+   * Works like `run`, but pauses about every `steps` steps and yields the resources used since the previous pause. No
+   * other script may run on this interpreter in the meantime.
+   * @param bounds The limits between two pauses.
    */
   *runTimeSliced(script: LuaFunction, bounds: Bounds, steps: number): Generator<Bounds, Value, undefined> {
     const { machine } = this;

@@ -1,4 +1,4 @@
-/** `cjson`: tables as JSON and back, by the rules and with the settings that Redis gives it. */
+/** Implements `cjson`, which converts tables to and from JSON, with the rules and settings that it has in Redis. */
 import { library, type Arguments, type Builtin } from './arguments.js';
 import { jsonSettingFunctions, usualSettings, type JsonSettings } from './json-settings.js';
 import type { Machine } from './machine.js';
@@ -6,7 +6,7 @@ import { general, numberToText, stepsToWrite } from './number-text.js';
 import { LuaTable, NULL, typeOf, type Value } from './values.js';
 
 const VALUE_STEPS = 12;
-/** That are written in the time of a step. */
+/** The number of characters written per step. */
 const LETTERS_A_STEP = 8;
 const ESCAPES: Readonly<Record<string, string>> = {
   '"': '\\"',
@@ -65,7 +65,7 @@ function quoted(machine: Machine, text: string): string {
   return `"${escaped}"`;
 }
 
-/** Of a table with nothing but whole numbers as keys; else 0. */
+/** Returns the array length of a table with only integer keys, and otherwise 0. */
 function listLength(machine: Machine, settings: JsonSettings, table: LuaTable): number {
   let [most, count] = [0, 0];
   for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
@@ -85,7 +85,7 @@ function listLength(machine: Machine, settings: JsonSettings, table: LuaTable): 
 
 const BLANK = /[ \t\n\r]*/y;
 const NUMBER = /-?(?:0[xX][\da-fA-F]+|\d+(?:\.\d*)?(?:[eE][-+]?\d+)?|\.\d+(?:[eE][-+]?\d+)?|inf(?:inity)?|nan)/iy;
-/** Of those, the ones that JSON has. */
+/** Matches those numbers that are valid in JSON. */
 const VALID_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d*)?(?:[eE][-+]?\d+)?$/;
 const PLAIN = /[^"\\]*/y;
 const SIGNS: Readonly<Record<string, string>> = {
@@ -110,7 +110,7 @@ const UNESCAPED: Readonly<Record<string, string>> = {
 interface JsonToken {
   readonly type: string;
   readonly value?: Value;
-  /** Counts from 1. */
+  /** The position in the text, counted from 1. */
   readonly at: number;
 }
 
@@ -215,7 +215,7 @@ class JsonReader {
     return found;
   }
 
-  /** What is wrong with it, if something is. */
+  /** Returns the string, or an error token if it is malformed. */
   private string(): string | JsonToken {
     const parts: string[] = [];
     this.at++;
@@ -238,7 +238,7 @@ class JsonReader {
     }
   }
 
-  /** Behind `\u`: as UTF-8; two of them may make one. */
+  /** Decodes the escape after `\u` as UTF-8. A surrogate pair yields one character. */
   private character(): string | undefined {
     const unit = (at: number): number => {
       const digits = this.text.slice(at, at + 4);
@@ -274,11 +274,14 @@ function textIn(args: Arguments): string {
   return args.text(0);
 }
 
-/** That a table of these functions takes. */
+/** The memory used by one table of these functions. */
 const LIBRARY_BYTES = 4_096;
 const CONSTANTS = { null: NULL, _NAME: 'cjson', _VERSION: '2.1.0' } as const;
 
-/** What a script chooses holds until it ends; what it chooses of a table that `new` has made, for that one only. */
+/**
+ * Builds the `cjson` table. A script's settings last until it finishes. Settings made on a table created by `new` apply
+ * only to that table.
+ */
 export function jsonLibrary(machine: Machine, own?: JsonSettings): LuaTable {
   let [settings, script] = [usualSettings(), machine.script];
   const settingsOf = (): JsonSettings => {

@@ -1,22 +1,22 @@
-/** What scripts may choose about `cjson`, by the functions and with the bounds that Redis has for it. */
+/** Implements the `cjson` settings that scripts can change, with the same functions and limits as Redis. */
 import type { Arguments, Builtin } from './arguments.js';
 import type { Value } from './values.js';
 
 export interface JsonSettings {
-  /** Lists with many gaps become objects; else they are refused. */
+  /** Whether excessively sparse arrays are encoded as objects instead of being rejected. */
   convertsSparse: boolean;
-  /** How many places a list may have for each value; 0: any number. */
+  /** The maximum ratio of an array's length to its number of values. 0 means unlimited. */
   sparseRatio: number;
-  /** Shorter ones may have any gaps. */
+  /** Arrays up to this length may be arbitrarily sparse. */
   sparseSafe: number;
   encodeDepth: number;
   decodeDepth: number;
-  /** Digits of numbers. */
+  /** The number of significant digits of encoded numbers. */
   precision: number;
-  /** Of numbers that JSON does not have; `null`: they are written so. */
+  /** Whether numbers that JSON cannot represent are encoded. `null` encodes them as null. */
   encodesInvalid: boolean | 'null';
   decodesInvalid: boolean;
-  /** Changes nothing here. */
+  /** This setting has no effect here. */
   keepsBuffer: boolean;
 }
 
@@ -36,7 +36,7 @@ export function usualSettings(): JsonSettings {
 
 const MOST = 2 ** 31 - 1;
 
-/** The argument, or what holds now if it is left out. */
+/** Reads an integer argument, or returns the current setting if it is omitted. */
 function whole(args: Arguments, at: number, now: number, least: number, most = MOST): number {
   if (args.values[at] === undefined) return now;
   const value = args.integer(at);
@@ -53,7 +53,7 @@ function choice<Choice extends boolean | 'null'>(args: Arguments, now: Choice, o
   return found;
 }
 
-/** @param settingsOf those that a call is about */
+/** @param settingsOf Returns the settings that a call applies to. */
 export function jsonSettingFunctions(settingsOf: (args: Arguments) => JsonSettings): Readonly<Record<string, Builtin>> {
   const eitherWay = [true, false] as const;
   const setting =

@@ -1,5 +1,6 @@
 /**
- * What scripts run on: how much they may do, and what their operators mean where that is more than arithmetic. One script runs at a time.
+ * Implements the script runtime: resource limits, and the semantics of operators beyond plain arithmetic. One script
+ * runs at a time.
  */
 import { stepsToWrite } from './number-text.js';
 import { type Outcome, Paused } from './pause.js';
@@ -17,7 +18,7 @@ import {
   type Values,
 } from './values.js';
 
-/** What ends a script that goes on for too long: no `pcall` catches it. */
+/** Thrown to terminate a script that exceeds its bounds. `pcall` cannot catch it. */
 export class Stopped extends Error {
   readonly why: 'time' | 'memory';
 
@@ -28,49 +29,55 @@ export class Stopped extends Error {
 }
 
 export interface Bounds {
-  /** One is a statement that is repeated, a call, or a field; what is done with long strings counts as several. */
+  /** The step limit. A step is a repeated statement, a call or a field; operations on long strings count as several. */
   readonly steps: number;
-  /** Of all strings and tables that it makes, whether it keeps them or not. */
+  /** The limit on the total size of all strings and tables that the script creates, whether or not it keeps them. */
   readonly bytes: number;
 }
 
-/** Bytes that are handled in the time of a step. */
+/** The number of bytes processed per step. */
 const BYTES_A_STEP = 64;
-/** What takes longer than a step. */
+/** The costs of operations that take longer than one step. */
 const CALL_STEPS = 5;
 const READ_NUMBER_STEPS = 3;
-/** Letters that are compared in the time of a step. */
+/** The number of characters compared per step. */
 const COMPARED_A_STEP = 1_024;
-/** Arguments and results that are handed on in the time of a step. */
+/** The number of arguments and results passed per step. */
 const VALUES_A_STEP = 4;
 const FIELD_BYTES = 64;
-/** Levels of the program that may be open at a time, over all calls: what the stack of JavaScript holds. */
+/** The maximum total nesting depth across all active calls, chosen to fit the JavaScript stack. */
 const MOST_LEVELS = 1_800;
 const MOST_STRING_BYTES = 128 * 1024 * 1024;
 
 export class Machine {
-  /** Where the script is, for messages. */
+  /** The current source line, for error messages. */
   line = 0;
-  /** Its name in messages. */
+  /** The script's name in error messages. */
   readonly chunk = 'user_script';
   readonly globals = new LuaTable();
-  /** Of all strings. */
+  /** The metatable shared by all strings. */
   stringMetatable: LuaTable | undefined;
-  /** How many have run: what belongs to one is told by it. */
+  /** The number of scripts run so far, which identifies per-script state. */
   script = 0;
-  /** The function that is being called by somebody who can go on later; and what it has left to do when it has returned too early. */
+  /**
+   * `pausable` is the function being called by a caller that can be suspended. `paused` is that function's continuation
+   * after it has returned early.
+   */
   pausable: Value;
   paused: Paused | undefined;
-  /** With fewer steps left it is time for that. */
+  /** A pause is due when fewer than this many steps remain. */
   private pauseBelow = 0;
-  /** What is left of its bounds. */
+  /** The remaining budget of steps and bytes. */
   private steps = Infinity;
   private bytes = Infinity;
   private levels = 0;
-  /** Lines from which functions were called. */
+  /** The line of each active function call. */
   private calls: number[] = [];
 
-  /** Carries `work` out within `bounds`. @throws LuaError, Stopped */
+  /**
+   * Runs `work` within `bounds`.
+   * @throws LuaError if the script fails, or Stopped if it exceeds its bounds.
+   */
   run<Result>(bounds: Bounds, work: () => Result): Result {
     [this.steps, this.bytes, this.levels, this.calls, this.line] = [bounds.steps, bounds.bytes, 0, [], 0];
     this.script++;
@@ -84,7 +91,7 @@ export class Machine {
     }
   }
 
-  /** From now on, until the next pause, which is due after `steps`. */
+  /** Resets the limits until the next pause, which is due after `steps` steps. */
   renew(bounds: Bounds, steps: number): void {
     [this.steps, this.bytes, this.pauseBelow] = [bounds.steps, bounds.bytes, bounds.steps - steps];
   }
@@ -93,7 +100,7 @@ export class Machine {
     return this.steps < this.pauseBelow;
   }
 
-  /** As `call`, of a function that may pause. */
+  /** Works like `call`, for a function that may pause. */
   callPausing(callee: Value, args: Values, name = ''): Outcome {
     this.pausable = callee;
     const values = this.call(callee, args, name);
@@ -102,7 +109,7 @@ export class Machine {
     return paused ?? values;
   }
 
-  /** What a function of a library returns that may pause, and does so behind each of its pieces. */
+  /** Returns the result of a pausable library function, which pauses after each of its pieces. */
   inPieces(pieces: Iterator<undefined, Values>): Values {
     const goOn = (): Values | Paused => {
       const next = pieces.next();
@@ -118,7 +125,7 @@ export class Machine {
     return this.bytes;
   }
 
-  /** Of the script that has run last. */
+  /** The steps left to the script that ran last. */
   get stepsLeft(): number {
     return this.steps;
   }
@@ -128,7 +135,7 @@ export class Machine {
     if (this.steps < 0) throw new Stopped('time');
   }
 
-  /** Something of that length is about to be made. */
+  /** Charges for an allocation of this size that is about to be made. */
   make(bytes: number): void {
     if (bytes > MOST_STRING_BYTES) throw this.error('string length overflow');
     this.bytes -= bytes;
@@ -136,18 +143,22 @@ export class Machine {
     this.step(bytes / BYTES_A_STEP);
   }
 
-  /** A string, or a number as one; undefined for anything but those two. */
+  /** Converts a string or number to a string. Returns undefined for any other value. */
   toText(value: Value): string | undefined {
     if (typeof value === 'number') this.step(stepsToWrite(value));
     return toText(value);
   }
 
-  /** So many values are handed on, one by one. */
+  /** Charges for passing this many values one by one. */
   pass(count: number): void {
     this.step(count / VALUES_A_STEP);
   }
 
-  /** @param levels of the function's text @param count of what it is given @param steps of its text */
+  /**
+   * @param levels The nesting depth of the function's source.
+   * @param count The number of arguments.
+   * @param steps The cost of the function's body.
+   */
   enter(levels: number, count: number, steps: number): void {
     this.step(CALL_STEPS + count / VALUES_A_STEP + steps);
     this.levels += levels;
@@ -160,7 +171,7 @@ export class Machine {
     this.line = this.calls.pop() ?? 0;
   }
 
-  /** How deep calls are now, to come back to where an error is caught. */
+  /** The current call depth, which is restored when an error is caught. */
   get depth(): { readonly levels: number; readonly calls: number } {
     return { levels: this.levels, calls: this.calls.length };
   }
@@ -170,7 +181,7 @@ export class Machine {
     this.calls.length = calls;
   }
 
-  /** @param level 1: where the running function was called; 2: where its caller was */
+  /** @param level 1 for where the running function was called, and 2 for where its caller was called. */
   where(level = 1): string {
     const line = level === 1 ? this.line : this.calls.at(1 - level);
     return line === undefined || line === 0 ? '' : `${this.chunk}:${line}: `;
@@ -185,7 +196,7 @@ export class Machine {
     return typeof value === 'string' ? this.stringMetatable : undefined;
   }
 
-  /** @param name of what is indexed, for messages */
+  /** @param name Describes the indexed value, for error messages. */
   index(of: Value, key: Value, name = ''): Value {
     let target = of;
     for (let hops = 0; hops < 100; hops++) {
@@ -226,7 +237,7 @@ export class Machine {
     table.set(key, value);
   }
 
-  /** @param name of what is called, for messages */
+  /** @param name Describes the called value, for error messages. */
   call(callee: Value, args: Values, name = ''): Values {
     if (typeof callee === 'function') return callee(args);
     return this.functionOf(callee, name)([callee, ...args]);
@@ -238,7 +249,10 @@ export class Machine {
     throw this.error(`attempt to call ${told(name, callee)}`);
   }
 
-  /** Of two values of which one is no number. @param names of both, for messages */
+  /**
+   * Performs arithmetic on two values of which at least one is not a number.
+   * @param names Describes both operands, for error messages.
+   */
   arithmetic(event: string, left: Value, right: Value, names: readonly [string, string] = ['', '']): Value {
     this.step(READ_NUMBER_STEPS);
     const [a, b] = [toNumber(left), toNumber(right)];
@@ -270,7 +284,7 @@ export class Machine {
     return isTruthy(this.call(handler, [left, right])[0]);
   }
 
-  /** `left < right` */
+  /** Evaluates `left < right`. */
   isLess(left: Value, right: Value): boolean {
     if (typeof left === 'number' && typeof right === 'number') return left < right;
     if (typeof left === 'string' && typeof right === 'string') {
@@ -280,7 +294,7 @@ export class Machine {
     return this.compare('__lt', left, right) ?? this.cannotCompare(left, right);
   }
 
-  /** `left <= right` */
+  /** Evaluates `left <= right`. */
   isAtMost(left: Value, right: Value): boolean {
     if (typeof left === 'number' && typeof right === 'number') return left <= right;
     if (typeof left === 'string' && typeof right === 'string') {
@@ -299,7 +313,7 @@ export class Machine {
     throw this.error(`attempt to get length of ${told(name, value)}`);
   }
 
-  /** What `tostring` gives. */
+  /** Converts a value as `tostring` does. */
   textOf(value: Value): string {
     const handler = this.metatableOf(value)?.get('__tostring');
     if (handler !== undefined) {
@@ -353,12 +367,12 @@ function told(name: string, value: Value): string {
   return name === '' ? `a ${typeOf(value)} value` : `${name} (a ${typeOf(value)} value)`;
 }
 
-/** With the sign of the divisor. */
+/** Returns the remainder, with the sign of the divisor. */
 export function remainder(a: number, b: number): number {
   return a - Math.floor(a / b) * b;
 }
 
-/** Tables and functions are told apart by a number, as by an address. */
+/** The numbers that identify tables and functions in place of addresses. */
 const numbers = new WeakMap<object, number>();
 let lastNumber = 0x7f0000000000;
 

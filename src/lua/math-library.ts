@@ -1,10 +1,10 @@
 import type { Builtin } from './arguments.js';
 
-/** The generator of Redis: it goes on from script to script, unless one sets a seed. */
+/** Redis's random number generator. Its state carries over between scripts unless one sets a seed. */
 export class Random {
   private state = 0n;
 
-  /** @param seed another one for each state, so that their scripts do not draw the same */
+  /** @param seed Must differ between interpreter states, so that their scripts draw different numbers. */
   constructor(seed: number) {
     this.seed(seed);
   }
@@ -13,7 +13,7 @@ export class Random {
     this.state = (BigInt.asUintN(32, BigInt(Math.trunc(value))) << 16n) | 0x330en;
   }
 
-  /** 0 to 2^31 - 1. */
+  /** Returns a number from 0 to 2^31 - 1. */
   next(): number {
     this.state = (this.state * 0x5deece66dn + 0xbn) & 0xffffffffffffn;
     return Number(this.state >> 17n);

@@ -1,15 +1,18 @@
-/** `cmsgpack`: values as MessagePack and back, as Redis has it: texts are `str`, and there are neither `bin` nor extensions. */
+/**
+ * Implements `cmsgpack`, which converts values to and from MessagePack as in Redis: strings are `str`, and neither
+ * `bin` nor extensions are supported.
+ */
 import { type Arguments, type Builtin, library } from './arguments.js';
 import type { Machine } from './machine.js';
 import { floatAt, floatBytes, integerAt, integerBytes } from './packed-numbers.js';
 import { LuaError, LuaTable, type Value, type Values } from './values.js';
 
 const VALUE_STEPS = 5;
-/** What is deeper is written as nil. */
+/** Values nested deeper than this are written as nil. */
 const MOST_LEVELS = 16;
-/** That are read at a time, as in Redis. */
+/** The maximum number of values read in one call, as in Redis. */
 const MOST_VALUES = 7_999;
-/** Of what is read. Redis goes on to 4,000, which the stack of JavaScript does not hold. */
+/** The maximum nesting depth when reading. Redis allows 4,000, which would overflow the JavaScript stack. */
 const MOST_LEVELS_READ = 1_000;
 const INT64 = 2 ** 63;
 const INT32 = 2 ** 31;
@@ -41,7 +44,10 @@ function encode(machine: Machine, value: Value, level: number): string {
   return parts.join('');
 }
 
-/** @param short sign of those up to a length, which is added to it. @param signs in front of a length of 1, 2 and 4 bytes */
+/**
+ * Encodes a length header. The second argument holds the short form's type byte, to which the length is added, and its
+ * maximum length. The third holds the type bytes that precede a length of 1, 2 and 4 bytes.
+ */
 function head(
   length: number,
   [sign, most]: readonly [sign: number, most: number],
@@ -74,7 +80,7 @@ function entriesOf(machine: Machine, table: LuaTable): number {
   return count;
 }
 
-/** It has the keys from 1 to `count`, and no others. */
+/** Returns whether the table has exactly the keys 1 to `count`. */
 function isList(table: LuaTable, count: number): boolean {
   for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
     const [key] = entry;
@@ -177,7 +183,7 @@ class MessageReader {
     return table;
   }
 
-  /** Where the next `size` bytes begin. */
+  /** Consumes `size` bytes and returns their offset. */
   private take(size: number): number {
     const from = this.at;
     if (from + size > this.text.length) throw this.machine.error('Missing bytes in input.');
@@ -190,7 +196,10 @@ function overflow(machine: Machine, why: string): LuaError {
   return machine.error(`stack overflow (${why})`);
 }
 
-/** Up to `limit` values from `offset` on, and in front of them where the next one is: -1 at the end. Without both all values, and only them. */
+/**
+ * Returns up to `limit` values from `offset` on, preceded by the offset of the next value, or -1 at the end. If both
+ * are 0, returns all values and no offset.
+ */
 function unpack(args: Arguments, limit: number, offset: number): Values {
   const { machine } = args;
   const text = args.text(0);

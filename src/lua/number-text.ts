@@ -1,6 +1,6 @@
-/** Numbers as C writes them: exactly, and from the middle to the even digit, which JavaScript does not. */
+/** Formats numbers as C does: exactly and rounding half to even, which JavaScript does not. */
 
-/** What it takes to write a number, in steps of the machine. The smaller a fraction is, the more digits it has. */
+/** Returns the cost in steps of formatting a number. The smaller a fraction is, the more digits it has. */
 export function stepsToWrite(value: number): number {
   if (isPlain(value) || !Number.isFinite(value)) return 2;
   return Math.abs(value) < 1 ? FRACTION_STEPS - Math.log2(Math.abs(value)) / 4 : FRACTION_STEPS;
@@ -12,13 +12,16 @@ function isPlain(value: number): boolean {
   return Number.isInteger(value) && Math.abs(value) < 1e14;
 }
 
-/** What `print` and `..` make of a number. */
+/** Formats a number as `print` and `..` do. */
 export function numberToText(value: number): string {
   if (isPlain(value)) return Object.is(value, -0) ? '-0' : String(value);
   return general(value, 14);
 }
 
-/** "%.*g". @param keepsZeros the flag # */
+/**
+ * Formats a number like "%.*g".
+ * @param keepsZeros The # flag.
+ */
 export function general(value: number, precision: number, keepsZeros = false): string {
   if (!Number.isFinite(value)) return infinite(value);
   const digits = Math.max(1, precision);
@@ -30,7 +33,7 @@ export function general(value: number, precision: number, keepsZeros = false): s
   return isShort ? kept : `${kept}e${exponentText}`;
 }
 
-/** "%.*e" */
+/** Formats a number like "%.*e". */
 export function exponential(value: number, precision: number): string {
   if (!Number.isFinite(value)) return infinite(value);
   const { sign, digits, point } = decimalOf(value);
@@ -45,7 +48,7 @@ export function exponential(value: number, precision: number): string {
   return `${sign}${rounded.slice(0, 1)}${fraction}e${exponent < 0 ? '-' : '+'}${size}`;
 }
 
-/** "%.*f" */
+/** Formats a number like "%.*f". */
 export function fixed(value: number, precision: number): string {
   if (!Number.isFinite(value)) return infinite(value);
   const { sign, digits, point } = decimalOf(value);
@@ -65,7 +68,7 @@ function infinite(value: number): string {
 
 const BITS = new DataView(new ArrayBuffer(8));
 
-/** All digits of a number, 0.DIGITS times ten to the power of `point`. */
+/** Returns all decimal digits of a number, whose value is 0.DIGITS times ten to the power of `point`. */
 function decimalOf(value: number): { sign: string; digits: string; point: number } {
   const sign = value < 0 || Object.is(value, -0) ? '-' : '';
   if (value === 0) return { sign, digits: '0', point: 1 };
@@ -83,7 +86,7 @@ function decimalOf(value: number): { sign: string; digits: string; point: number
   return { sign, digits, point: digits.length + exponent };
 }
 
-/** The first `count` digits, one more when 9s become 10. */
+/** Rounds to the first `count` digits. The result has one more digit if the rounding carries. */
 function round(digits: string, count: number): string {
   if (digits.length <= count) return digits.padEnd(count, '0');
   if (count < 0) return '';

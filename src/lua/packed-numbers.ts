@@ -1,11 +1,14 @@
-/** Numbers as bytes, the highest first, in strings that hold a byte in each character. */
+/** Converts numbers to and from big-endian bytes, in strings with one byte per character. */
 
 const HALF = 2 ** 32;
 const HALF_BYTES = 4;
 const NOT_A_NUMBER_SIGN = 0x80;
 const view = new DataView(new ArrayBuffer(8));
 
-/** The lowest `size` bytes of a 64-bit integer; a negative one counts on from the other end. @param size up to 8 */
+/**
+ * Returns the low `size` bytes of a 64-bit integer, in two's complement.
+ * @param size At most 8.
+ */
 export function integerBytes(value: number, size: number): string {
   const bytes: number[] = [];
   for (let rest = value, left = size; left > 0; left--) {
@@ -16,7 +19,10 @@ export function integerBytes(value: number, size: number): string {
   return String.fromCharCode(...bytes);
 }
 
-/** Rounded where a double is not exact. @param size up to 8 */
+/**
+ * Reads an integer, rounding it if a double cannot represent it exactly.
+ * @param size At most 8.
+ */
 export function integerAt(text: string, at: number, size: number, isSigned: boolean): number {
   const middle = Math.max(size - HALF_BYTES, 0);
   const high = sumOf(text, at, at + middle);
@@ -33,7 +39,7 @@ function sumOf(text: string, from: number, to: number): number {
   return sum;
 }
 
-/** IEEE 754. */
+/** Encodes a number in IEEE 754 format. */
 export function floatBytes(value: number, size: 4 | 8): string {
   if (size === 4) view.setFloat32(0, value);
   else view.setFloat64(0, value);

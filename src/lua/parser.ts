@@ -1,4 +1,4 @@
-/** Reads the text of a script, with the rules and the messages of Lua 5.1. */
+/** Parses a script's source, with the grammar and error messages of Lua 5.1. */
 import {
   CompileError,
   type Block,
@@ -10,7 +10,9 @@ import {
 } from './syntax.js';
 import { Tokens } from './tokens.js';
 
-/** How tightly operators bind to the left and to the right; those that bind tighter to the left end first. */
+/**
+ * The left and right binding powers of the operators. An operator that binds tighter to the left is right-associative.
+ */
 const BINDING: Readonly<Record<string, readonly [left: number, right: number]>> = {
   or: [1, 1],
   and: [2, 2],
@@ -30,10 +32,10 @@ const BINDING: Readonly<Record<string, readonly [left: number, right: number]>> 
 };
 const UNARY_BINDING = 8;
 const BLOCK_ENDS = new Set(['else', 'elseif', 'end', 'until', '<eof>']);
-/** Lua's own bound. */
+/** Lua's own limit. */
 const MOST_LEVELS = 200;
 
-/** @throws CompileError */
+/** @throws CompileError if the source is invalid. */
 export function parse(text: string): Block {
   return new Parser(text).chunk();
 }
@@ -42,7 +44,7 @@ class Parser {
   private readonly tokens: Tokens;
   private level = 0;
   private loops = 0;
-  /** The function that is read may name `...`. */
+  /** Whether the function being parsed may use `...`. */
   private hasRest = true;
 
   constructor(text: string) {
@@ -68,7 +70,7 @@ class Parser {
     return isNext;
   }
 
-  /** @param opening what is closed by it, and where that stands */
+  /** @param opening The opening token that `sign` closes, for the error message. */
   private expect(sign: string, opening?: Token): void {
     if (this.maybe(sign)) return;
     const { next } = this.tokens;
@@ -253,7 +255,7 @@ class Parser {
     return list;
   }
 
-  /** Up to the first operator that binds no tighter than `limit`. */
+  /** Parses up to the first operator that binds no tighter than `limit`. */
   private expression(limit = 0): Expression {
     return this.nested(() => {
       let left = this.operand();

@@ -1,8 +1,8 @@
-/** Patterns of Lua: `%a`, `[^x-z]`, `-`, `%b()`, `%f[...]` and captures. */
+/** Implements Lua patterns: `%a`, `[^x-z]`, `-`, `%b()`, `%f[...]` and captures. */
 import type { Machine } from './machine.js';
 import type { Value } from './values.js';
 
-/** Captures, and levels of a pattern that wait for what follows them. */
+/** The limits on captures and on the matcher's recursion depth. */
 const MOST_CAPTURES = 32;
 const MOST_LEVELS = 200;
 const UNCLOSED = -1;
@@ -10,11 +10,11 @@ const POSITION = -2;
 
 interface Capture {
   readonly from: number;
-  /** UNCLOSED while it is open, POSITION for `()`. */
+  /** UNCLOSED while the capture is open, or POSITION for `()`. */
   length: number;
 }
 
-/** One search in one text. */
+/** One search for a pattern in one string. */
 export class Match {
   private readonly machine: Machine;
   private readonly text: string;
@@ -28,20 +28,20 @@ export class Match {
     this.pattern = pattern;
   }
 
-  /** Where what fits ends that begins at `from`; undefined: nothing does. */
+  /** Returns the end of a match that begins at `from`, or undefined if there is none. */
   at(from: number, patternFrom = 0): number | undefined {
     this.captures = [];
     this.level = 0;
     return this.match(from, patternFrom);
   }
 
-  /** All of them; without any the whole of what has fitted. */
+  /** Returns all captures, or the whole match if there are none. */
   values(from: number, end: number): Value[] {
     if (this.captures.length === 0) return [this.text.slice(from, end)];
     return this.captures.map((_, i) => this.capture(i));
   }
 
-  /** By its number, from 0 on. */
+  /** Returns a capture by its 0-based number. */
   capture(number: number): Value {
     const found = this.captures[number];
     if (found === undefined) throw this.machine.error('invalid capture index');
@@ -133,7 +133,7 @@ export class Match {
     return end;
   }
 
-  /** As often as it fits, then less often. */
+  /** Matches greedily, then backtracks. */
   private most(from: number, p: number, end: number): number | undefined {
     let at = from;
     while (this.fits(at, p, end)) at++;
@@ -166,7 +166,7 @@ export class Match {
     return undefined;
   }
 
-  /** Behind the class that begins at `p`. */
+  /** Returns the index after the class that starts at `p`. */
   private endOfClass(p: number): number {
     const { pattern, machine } = this;
     if (pattern[p] === '%') {
@@ -198,7 +198,7 @@ export class Match {
     }
   }
 
-  /** @param close where the set's `]` is */
+  /** @param close The index of the set's `]`. */
   private isInSet(code: number, open: number, close: number): boolean {
     const { pattern } = this;
     const isNegated = pattern[open + 1] === '^';

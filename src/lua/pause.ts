@@ -1,11 +1,12 @@
 /**
- * A script that lets others have their turn. It pauses between two rounds of a loop, or in a long command, and each block and call around that hands on what it has left to do.
- * Only calls do so that are a statement, or all that one assigns or returns: what is called from within an expression or by a library runs to its end.
+ * Lets a script yield to other work. It pauses between two loop iterations or within a long command, and each enclosing
+ * block and call passes up its continuation. Only a call that is a whole statement, or the sole expression of an
+ * assignment or return, can pause. A function called from within an expression or by a library runs to completion.
  */
 import type { Values } from './values.js';
 
 export const BREAK = Symbol('break');
-/** Undefined: what follows is next. Values: those that the function returns. */
+/** How a statement ended. Undefined means that the next statement follows; values are the function's return values. */
 export type Ended = undefined | typeof BREAK | Values;
 export type Outcome = Ended | Paused;
 
@@ -16,7 +17,7 @@ export class Paused {
     this.resume = resume;
   }
 
-  /** The same, with `next` behind its end. */
+  /** Returns a continuation that runs `next` after this one ends. */
   followedBy(next: (ended: Ended) => Outcome): Paused {
     return new Paused(() => {
       const outcome = this.resume();
@@ -25,7 +26,10 @@ export class Paused {
   }
 }
 
-/** Of a loop whose body has not simply come to its end, or that is to pause now. @param goOn with its next round */
+/**
+ * Handles a loop whose body did not end normally, or that must pause now.
+ * @param goOn Continues with the next iteration.
+ */
 export function leaveLoop(outcome: Outcome, goOn: () => Outcome): Outcome {
   if (outcome === undefined) return new Paused(goOn);
   if (outcome instanceof Paused)

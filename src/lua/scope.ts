@@ -1,19 +1,22 @@
-/** Where the names of a function's text lead to. Locals that inner functions keep are cells of their own, made anew by each run of their declaration. */
+/**
+ * Resolves the variable names of a function. Locals captured by inner functions live in their own cells, which each
+ * execution of the declaration creates anew.
+ */
 import type { Value } from './values.js';
 
 export interface Cell {
   value: Value;
 }
 
-/** One call of a function. */
+/** The state of one function call. */
 export class Frame {
   readonly locals: Value[] = [];
   readonly cells: Cell[] = [];
-  /** Whoever has called it can go on later (pause.ts). */
+  /** Whether the caller can be suspended and resumed (pause.ts). */
   mayPause = false;
-  /** Of the functions around. */
+  /** The cells captured from enclosing functions (upvalues). */
   readonly kept: readonly Cell[];
-  /** What `...` stands for. */
+  /** The values of `...`. */
   readonly rest: readonly Value[];
 
   constructor(kept: readonly Cell[], rest: readonly Value[]) {
@@ -27,7 +30,10 @@ export interface VariableLocation {
   readonly at: number;
 }
 
-/** What inner functions keep is known when all of the text has been seen once: by the numbers of the declarations. */
+/**
+ * Records, by declaration number, which locals inner functions capture. This is known only after a first pass over the
+ * whole source.
+ */
 export class Keeping {
   readonly kept = new Set<number>();
   declared = 0;
@@ -38,15 +44,15 @@ interface Local {
   readonly place: VariableLocation;
 }
 
-/** Lua's own bound. */
+/** Lua's own limit. */
 const MOST_LOCALS = 200;
 
 export class Scope {
-  /** Undefined for the text as a whole. */
+  /** The enclosing scope, or undefined for the main chunk. */
   private readonly around: Scope | undefined;
-  /** How deep its text nests. */
+  /** The nesting depth of the function's source. */
   levels = 0;
-  /** From where the cells come that the function keeps when it is made. */
+  /** The locations of the cells that the function captures when it is created. */
   readonly sources: VariableLocation[] = [];
   private readonly keeping: Keeping;
   private readonly blocks: Map<string, Local>[] = [new Map<string, Local>()];
@@ -80,7 +86,7 @@ export class Scope {
     return this.blocks.reduce((sum, block) => sum + block.size, 0) > MOST_LOCALS;
   }
 
-  /** Undefined: a global. */
+  /** Returns a variable's location, or undefined for a global. */
   find(name: string): VariableLocation | undefined {
     return this.findLocal(name)?.place;
   }

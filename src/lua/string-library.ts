@@ -3,13 +3,13 @@ import { format } from './format.js';
 import { Match } from './patterns.js';
 import { LuaTable, isTruthy, toText, typeOf, type Value, type Values } from './values.js';
 
-/** Lua's own bound. */
+/** Lua's own limit. */
 const MOST_RESULTS = 8_000;
-/** That are changed in the time of a step. */
+/** The number of characters transformed per step. */
 const LETTERS_A_STEP = 8;
 const SPECIAL = /[\^$*+?.([%-]/;
 
-/** From a place that counts from 1, or from the end. */
+/** Resolves a 1-based position, where negative positions count from the end. */
 function offsetOf(at: number, length: number): number {
   return at < 0 ? Math.max(length + at + 1, 0) : at;
 }

@@ -1,10 +1,11 @@
 /**
- * `struct`: numbers and texts as C keeps them in memory, by a format with a letter for each:
+ * Implements `struct`, which packs numbers and strings in C's memory layout according to a format with one letter per
+ * value:
  *
- *   b h l i   integers of 1, 2, 8 and 4 bytes, or so many as stand behind `i`; capitals: without a sign
+ *   b h l i   integers of 1, 2, 8 and 4 bytes, or of the size that follows `i`; capitals are unsigned
  *   f d       floats of 4 and 8 bytes
- *   x c s     a byte that says nothing; so many bytes as stand behind `c`, 0: as the number before says; a text that ends with a zero
- *   < > !     the lowest byte first (as at the beginning), or the highest; values begin at multiples of their size, up to the number behind `!`
+ *   x c s     a padding byte; as many bytes as follow `c` (0: given by the preceding number); a zero-terminated string
+ *   < > !     little-endian (the default); big-endian; align values to their size, up to the number that follows `!`
  */
 import { Arguments, type Builtin } from './arguments.js';
 import type { Machine } from './machine.js';
@@ -36,12 +37,12 @@ const SIZES: Readonly<Partial<Record<string, number>>> = {
 interface Option {
   readonly letter: string;
   readonly size: number;
-  /** What is left out in front of it. */
+  /** The number of padding bytes before the value. */
   readonly padding: number;
   readonly isLittle: boolean;
 }
 
-/** Reads a format, letter by letter. */
+/** Parses a format one letter at a time. */
 class Format {
   private readonly machine: Machine;
   private readonly text: string;
@@ -55,7 +56,10 @@ class Format {
     [this.text = ''] = text.split('\0', 1);
   }
 
-  /** @param place where the value would begin. Undefined: there is none left */
+  /**
+   * Returns the next option, or undefined at the end of the format.
+   * @param place The offset at which the value would start.
+   */
   next(place: number, unknown: (letter: string) => number): Option | undefined {
     const letter = this.text[this.at++];
     if (letter === undefined) return undefined;
@@ -101,7 +105,7 @@ function inOrder(bytes: string, isLittle: boolean): string {
   return isLittle ? [...bytes].reverse().join('') : bytes;
 }
 
-/** What C makes of a number that is no 64-bit integer. */
+/** Converts a number to a 64-bit integer as C does, including out-of-range numbers. */
 function wholeOf(value: number): number {
   if (value >= 2 ** 64) return 0;
   return value >= -(2 ** 63) ? Math.trunc(value) : -(2 ** 63);
@@ -136,7 +140,7 @@ const pack: Builtin = ({ machine, values }) => {
   return [parts.join('')];
 };
 
-/** Behind the values: where the next one would begin. */
+/** Returns the values, followed by the position at which the next one would begin. */
 const unpack: Builtin = (args) => {
   const { machine } = args;
   const format = new Format(machine, args.text(0));
@@ -181,7 +185,7 @@ const unpack: Builtin = (args) => {
   return [...values, place + 1];
 };
 
-/** What a format takes. What it does not know takes nothing, as in Redis. */
+/** Returns the size of a format. Unknown letters have size 0, as in Redis. */
 const size: Builtin = (args) => {
   const format = new Format(args.machine, args.text(0));
   let place = 0;

@@ -1,8 +1,8 @@
-/** What the text of a script is made of. */
+/** Defines the tokens and the syntax tree of a script. */
 
 export interface Token {
   readonly type: 'name' | 'number' | 'string' | 'sign' | 'end';
-  /** As it stands there. */
+  /** The token's source text. */
   readonly text: string;
   readonly value?: string | number;
   readonly line: number;
@@ -22,7 +22,7 @@ interface Placed {
 
 export interface FunctionBody extends Placed {
   readonly parameters: readonly string[];
-  /** It ends with `...`. */
+  /** Whether the parameter list ends with `...`. */
   readonly hasRest: boolean;
   readonly body: Block;
 }
@@ -42,14 +42,16 @@ export type Expression = Placed &
     | { readonly type: 'unary'; readonly operator: 'not' | '-' | '#'; readonly argument: Expression }
     | { readonly type: 'binary'; readonly operator: Operator; readonly left: Expression; readonly right: Expression }
     | { readonly type: 'index'; readonly base: Expression; readonly key: Expression }
-    /** @property method its first argument is `base`, of which it is a field */
+    /**
+     * @property method Set for a method call. The function is a field of `base`, which is passed as the first argument.
+     */
     | {
         readonly type: 'call';
         readonly base: Expression;
         readonly method?: string;
         readonly args: readonly Expression[];
       }
-    /** In parentheses, where a call gives one value. */
+    /** A parenthesized expression, in which a call yields a single value. */
     | { readonly type: 'single'; readonly of: Expression }
   );
 

@@ -1,7 +1,7 @@
 import type { Arguments, Builtin } from './arguments.js';
 import { isTruthy, NOTHING, typeOf, type Value } from './values.js';
 
-/** As `a < b`, or what the script says of it. */
+/** Returns the sort comparator: the script's function if given, and otherwise `a < b`. */
 function orderOf(args: Arguments): (a: Value, b: Value) => boolean {
   const { machine } = args;
   if (args.values[1] === undefined) return (a, b) => machine.isLess(a, b);

@@ -1,4 +1,4 @@
-/** The words of Lua 5.1. Text is Latin-1, a byte in each character. */
+/** Tokenises Lua 5.1. The source is Latin-1, with one byte per character. */
 import { CompileError, type Token } from './syntax.js';
 
 const KEYWORDS = new Set(
@@ -26,9 +26,9 @@ export class Tokens {
   private readonly text: string;
   private at = 0;
   private line = 1;
-  /** Of the one that was taken last. */
+  /** The line of the most recently consumed token. */
   lastLine = 1;
-  /** The next one, and the one behind it once somebody has asked. */
+  /** The next token, and the one after it once it has been requested. */
   next: Token;
   private following: Token | undefined;
 
@@ -38,7 +38,7 @@ export class Tokens {
     this.next = this.read();
   }
 
-  /** Takes the next one. */
+  /** Consumes the next token. */
   take(): Token {
     const { next } = this;
     this.next = this.following ?? this.read();
@@ -99,7 +99,7 @@ export class Tokens {
     for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) this.line++;
   }
 
-  /** Between double brackets, with as many = as one likes. */
+  /** Reads text in long brackets, which may contain any number of = signs. */
   private long(what = 'string'): string | undefined {
     const { line } = this;
     const open = this.match(LONG);

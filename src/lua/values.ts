@@ -1,7 +1,10 @@
-/** Values of Lua 5.1. Strings hold a byte in each character (Latin-1), so that keys and values pass through as they are. */
+/**
+ * Defines the values of Lua 5.1. Strings hold one byte per character (Latin-1), so that keys and values pass through
+ * unchanged.
+ */
 import { numberToText } from './number-text.js';
 
-/** `cjson.null`: what stands for a missing value where nil would be no value at all. */
+/** The type of `cjson.null`, which represents a missing value where nil would mean no value at all. */
 class Userdata {
   readonly text = 'userdata: (nil)';
 }
@@ -13,10 +16,10 @@ export type LuaFunction = (args: Values) => Values;
 
 export const NOTHING: Values = [];
 
-/** What `error` throws and `pcall` catches. */
+/** The error that `error` throws and `pcall` catches. */
 export class LuaError extends Error {
   readonly value: Value;
-  /** Of the script, where it happened. */
+  /** The script line on which the error occurred. */
   readonly line: number;
 
   constructor(value: Value, line: number) {
@@ -40,7 +43,7 @@ const DIGITS = /^\d+$/;
 const NUMBER =
   /^[ \t-\r]*([+-]?)(?:(0[xX][\da-fA-F]+)|((?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)|(inf(?:inity)?)|nan)[ \t-\r]*$/i;
 
-/** A number, or the one that a string says; undefined for anything else. */
+/** Converts a number or a numeric string to a number. Returns undefined for any other value. */
 export function toNumber(value: Value): number | undefined {
   if (typeof value === 'number') return value;
   if (typeof value !== 'string') return undefined;
@@ -52,7 +55,7 @@ export function toNumber(value: Value): number | undefined {
   return sign === '-' ? -Number(size) : Number(size);
 }
 
-/** As where a number stands for a string: undefined for anything but those two. */
+/** Converts a string or number to a string, as Lua's coercion does. Returns undefined for any other value. */
 export function toText(value: Value): string | undefined {
   if (typeof value === 'string') return value;
   return typeof value === 'number' ? numberToText(value) : undefined;
@@ -60,32 +63,32 @@ export function toText(value: Value): string | undefined {
 
 interface Field {
   readonly key: Value;
-  /** Undefined: removed; it still says where the next one is. */
+  /** Undefined if the field was removed. It still links to the next field. */
   value: Value;
   next: Field | undefined;
 }
 
-/** Removed fields are kept until there are so many, and more than others. */
+/** Removed fields are kept until there are this many and they outnumber the live ones. */
 const MOST_REMOVED = 32;
 
 export class LuaTable {
-  /** Values of 1, 2 and so on; those in the middle may be nil. */
+  /** The array part: the values of keys 1, 2 and so on. Those in the middle may be nil. */
   items: Value[];
   metatable: LuaTable | undefined;
-  /** Only the program around may change it. */
+  /** Whether only the host program may modify the table. */
   isReadOnly = false;
   private fields: Map<Value, Field> | undefined;
   private first: Field | undefined;
   private last: Field | undefined;
   private removed = 0;
-  /** Removed fields that the last call of `next` has passed. */
+  /** The number of removed fields that the last call of `next` skipped. */
   passed = 0;
 
   constructor(items: Value[] = []) {
     this.items = items;
   }
 
-  /** @param entries by name */
+  /** @param entries The table's values by name. */
   static of(entries: Readonly<Record<string, Value>>): LuaTable {
     const table = new LuaTable();
     for (const [key, value] of Object.entries(entries)) table.set(key, value);
@@ -99,7 +102,7 @@ export class LuaTable {
     return this.fields?.get(key)?.value;
   }
 
-  /** @param key neither nil nor NaN */
+  /** @param key Must be neither nil nor NaN. */
   set(key: Value, value: Value): void {
     if (typeof key === 'number' && Number.isInteger(key) && key >= 1) {
       const { items } = this;
@@ -117,7 +120,7 @@ export class LuaTable {
     this.setField(key, value);
   }
 
-  /** A place behind which there is nothing; with nil in the middle one of several, as in Lua. */
+  /** A border of the table: an index followed by nil. With nils in the middle it is one of several, as in Lua. */
   get length(): number {
     const { items } = this;
     if (items.length === 0 || items.at(-1) !== undefined) return items.length;
@@ -130,7 +133,10 @@ export class LuaTable {
     return low;
   }
 
-  /** The field behind that of `key`, the first one for nil; undefined behind the last one, null when there is no such key. */
+  /**
+   * Returns the field after `key`, or the first field if `key` is nil. Returns undefined after the last field, and null
+   * if the key does not exist.
+   */
   next(key: Value): readonly [key: Value, value: Value] | undefined | null {
     const isListed = typeof key === 'number' && key >= 1 && key <= this.items.length && Number.isInteger(key);
     if (key === undefined || isListed) {
@@ -174,7 +180,7 @@ export class LuaTable {
     for (const [key, { value }] of fields) if (value !== undefined) this.setField(key, value);
   }
 
-  /** What stood apart and now belongs to the list. */
+  /** Moves fields that now continue the array part from the hash part into it. */
   private takeFollowing(): void {
     const { items, fields } = this;
     for (let next = fields?.get(items.length + 1); next?.value !== undefined; next = fields?.get(items.length + 1)) {

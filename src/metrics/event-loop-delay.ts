@@ -1,18 +1,21 @@
 /**
- * Measures how late timers fire on this thread, all the time and cheaply. What it counts says whether anything holds the event loop, and with
- * it heartbeats and requests.
+ * Continuously and cheaply measures how late timers fire on this thread. The result shows whether anything blocks the
+ * event loop, and with it heartbeats and requests.
  */
 import { eventLoopScheduler, untilNext } from '../actors/runtime/scheduler.js';
 import type { Histogram } from '../base/metrics.js';
 
 export interface DelayOptions {
   readonly periodMs: number;
-  /** Done each time: whoever has something to do as often saves the thread a wake-up. */
+  /** Called after each measurement. Other work with the same period can run here to save the thread a wake-up. */
   readonly onMeasured: () => void;
   readonly now?: () => number;
 }
 
-/** Begins to measure into `histogram`, in seconds. Does not keep the process alive. @returns a function that ends it */
+/**
+ * Starts recording delays into `histogram`, in seconds. Does not keep the process alive.
+ * @returns A function that stops the measurement.
+ */
 export function measureEventLoopDelay(
   histogram: Histogram,
   { periodMs, onMeasured, now = () => eventLoopScheduler.nowMs() }: DelayOptions,

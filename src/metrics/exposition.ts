@@ -1,7 +1,7 @@
 /**
- * What a scrape of /metrics is answered with, in the Prometheus text format 0.0.4: the recorder's numbers, and the metrics
- * of the process from prom-client. That costs 11 MB of memory, which a node that nobody scrapes can do without, so it
- * is loaded at the first scrape, and the node's own numbers are written here.
+ * Renders the response to a scrape of /metrics in the Prometheus text format 0.0.4: the recorder's metrics, and the
+ * process metrics from prom-client. prom-client costs 11 MB of memory, which a node that is never scraped does not
+ * need, so it is loaded on the first scrape and the node's own metrics are formatted here.
  */
 import type { Registry } from 'prom-client';
 import { assertNever } from '../base/assert.js';
@@ -22,7 +22,7 @@ function sample(name: string, labels: Labels, value: number): string {
   return `${name}${pairs.length > 0 ? `{${pairs.join(',')}}` : ''} ${value}`;
 }
 
-/** Prometheus counts cumulatively: each bucket holds everything up to its bound. */
+/** Renders a histogram. Prometheus buckets are cumulative: each counts everything up to its bound. */
 function histogramSamples(name: string, labels: Labels, recorded: RecordedHistogram): string[] {
   let cumulative = 0;
   const buckets = recorded.counts.map((count, i) => {
@@ -47,7 +47,7 @@ function samplesOf(recorder: MetricsRecorder, key: MetricName): string[] {
   }
 }
 
-/** The recorder's metrics as text. A metric without a series yet is left out. */
+/** Renders the recorder's metrics as text, omitting metrics that have no series yet. */
 export function renderRecorded(recorder: MetricsRecorder): string {
   const lines: string[] = [];
   for (const key of METRIC_NAMES) {
@@ -58,7 +58,10 @@ export function renderRecorded(recorder: MetricsRecorder): string {
   return lines.join('\n');
 }
 
-/** One per process: CPU, memory, handles, garbage collection and the event loop are the same for every node in it. */
+/**
+ * One registry per process, since CPU, memory, handles, garbage collection and the event loop are shared by all nodes
+ * in it.
+ */
 let processMetrics: Promise<Registry> | undefined;
 
 async function loadProcessMetrics(): Promise<Registry> {
@@ -75,7 +78,7 @@ async function loadProcessMetrics(): Promise<Registry> {
   return registry;
 }
 
-/** Without those of the process where the files of the package have been replaced since it was started. */
+/** Renders the process metrics, or nothing if the package's files have been replaced since startup. */
 async function processPart(): Promise<string> {
   try {
     processMetrics ??= loadProcessMetrics();
@@ -86,7 +89,7 @@ async function processPart(): Promise<string> {
   }
 }
 
-/** The answer to one scrape. */
+/** Returns the response to one scrape. */
 export async function expose(recorder: MetricsRecorder): Promise<Exposition> {
   return { contentType: CONTENT_TYPE, body: `${renderRecorded(recorder)}${await processPart()}` };
 }

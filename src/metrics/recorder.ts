@@ -1,6 +1,6 @@
 /**
- * The numbers of one node, kept as plain numbers: counting costs an addition. exposition.ts shows them. Several nodes in
- * one process have a recorder each.
+ * Stores one node's metrics as plain numbers, so that counting costs one addition. exposition.ts renders them. Each
+ * node in a process has its own recorder.
  */
 import { assert } from '../base/assert.js';
 import {
@@ -29,7 +29,7 @@ export class RecordedCounter implements Counter {
 }
 
 export class RecordedHistogram implements Histogram {
-  /** counts[i]: values in (bounds[i-1], bounds[i]]; the last one those above every bound. */
+  /** counts[i] counts the values in (bounds[i-1], bounds[i]]. The last element counts those above every bound. */
   readonly counts: number[];
   readonly bounds: readonly number[];
   sum = 0;
@@ -50,13 +50,13 @@ export class RecordedHistogram implements Histogram {
   }
 }
 
-/** One line of numbers of a metric: its labels and what is counted under them. */
+/** One time series of a metric: its labels and its value. */
 interface Series<T> {
   readonly labels: Labels;
   readonly value: T;
 }
 
-/** The series of every metric of one type, found by name and labels. */
+/** The series of all metrics of one type, indexed by name and labels. */
 class SeriesTable<T> {
   private readonly byMetric = new Map<MetricName, Map<string, Series<T>>>();
 
@@ -64,7 +64,7 @@ class SeriesTable<T> {
     return this.byMetric.get(name)?.get(seriesId(name, labels))?.value;
   }
 
-  /** Takes the place of a series with the same labels. */
+  /** Replaces any series with the same labels. */
   set(name: MetricName, labels: Labels, value: T): T {
     let series = this.byMetric.get(name);
     if (series === undefined) {
@@ -80,7 +80,7 @@ class SeriesTable<T> {
   }
 }
 
-/** The values of the labels in the order of the table, whatever the order in which the caller wrote them. */
+/** Joins the label values in the metric table's order, regardless of the order in which the caller wrote them. */
 function seriesId(name: MetricName, labels: Labels): string {
   return METRICS[name].labels.map((label) => labels[label]).join('\n');
 }
@@ -90,7 +90,10 @@ export class MetricsRecorder implements Metrics {
   private readonly histograms = new SeriesTable<RecordedHistogram>();
   private readonly gauges = new SeriesTable<() => number>();
 
-  /** Counters begin with 0: Prometheus cannot tell one that appears with its first event from an old one, and no alert would see that event. */
+  /**
+   * Initialises counters to 0. Prometheus cannot tell a counter that appears with its first event from an old one, so
+   * no alert would see that event.
+   */
   constructor() {
     for (const name of METRIC_NAMES) {
       const row: MetricRow = METRICS[name];

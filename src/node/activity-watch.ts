@@ -1,4 +1,4 @@
-/** Takes down every few seconds what the node has done, and keeps a day of it. */
+/** Samples the node's activity every few seconds and keeps a day of samples. */
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { MetricsRecorder } from '../metrics/recorder.js';
 import type { Activity } from '../reports/activity/activity.js';
@@ -17,7 +17,7 @@ export class ActivityWatch {
   private readonly metrics: MetricsRecorder;
   private readonly plane: Pick<DataPlane, 'stores' | 'storeStats'>;
   private readonly connected: () => readonly Connected[];
-  /** To be told what happens. */
+  /** The log of cluster events, which callers must notify. */
   readonly events = new ClusterEvents();
   private readonly largest = new LargestValues();
   private samples: readonly ActivitySample[] = [];
@@ -27,7 +27,7 @@ export class ActivityWatch {
   private delays: readonly number[] = [];
   private timer: NodeJS.Timeout | undefined;
 
-  /** @param connected clients of this node, each connection */
+  /** @param connected Returns this node's clients, one entry per connection. */
   constructor(
     nodeId: string,
     activity: Activity,
@@ -42,7 +42,7 @@ export class ActivityWatch {
     this.plane = plane;
   }
 
-  /** All nodes take their samples at the same moments, so that these can be added up. */
+  /** Starts sampling. All nodes sample at the same wall-clock times, so that their samples can be summed. */
   start(): void {
     const takeNext = (): void => {
       this.take();
@@ -55,7 +55,7 @@ export class ActivityWatch {
     clearTimeout(this.timer);
   }
 
-  /** @param withinMs only samples of the last so many milliseconds; 0: all there are */
+  /** @param withinMs Returns only samples from the last this many ms, or all if 0. */
   report(withinMs: number): NodeActivity {
     const nowMs = Date.now();
     const sinceMs = withinMs === 0 ? 0 : nowMs - withinMs;
@@ -100,7 +100,7 @@ export class ActivityWatch {
     return total - before;
   }
 
-  /** The upper end of the last bucket of delays that has a new one. */
+  /** Returns the upper bound of the highest delay bucket that has a new sample. */
   private latest(): number {
     const [series] = this.metrics.histogramsOf('eventLoopDelay');
     if (series === undefined) return 0;

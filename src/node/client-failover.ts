@@ -39,7 +39,7 @@ export class ClientFailover {
   private isWithdrawn = false;
   /** Clients may connect to a node that is still waiting for its cluster. They are not disconnected. */
   private hasServed = false;
-  /** When the clients are next disconnected; undefined while the node can serve. */
+  /** The time at which clients are next disconnected; undefined while the node can serve. */
   private shedAtMs: number | undefined;
 
   constructor(deps: ClientFailoverDeps) {
@@ -96,7 +96,10 @@ export class ClientFailover {
     this.reported = text;
   }
 
-  /** It repeats while the problem lasts, because a load balancer without health checks sends new connections here. */
+  /**
+   * Disconnects clients repeatedly while the problem lasts, because a load balancer without health checks keeps sending
+   * new connections here.
+   */
   private maybeShed(problem: string | undefined, nowMs: number): void {
     if (problem === undefined) {
       this.shedAtMs = undefined;

@@ -1,4 +1,7 @@
-/** Questions about the cluster, put together from all nodes, and changes of it, which any node takes to the leader. */
+/**
+ * Handles cluster administration: queries, which are assembled from all nodes, and changes, which any node forwards to
+ * the Raft leader.
+ */
 import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ScrubRun } from '../actors/data/data-plane.js';
 import { noLeaderError } from '../actors/data/request-router.js';
@@ -32,9 +35,9 @@ import { mapOf } from '../service/topology.js';
 import { Reports, type ReportDeps } from './reports.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
-/** Until another node has accepted that it will restart, or stop. */
+/** The timeout for another node to accept a restart or stop request. */
 const RESTART_TIMEOUT_MS = 2_000;
-/** How long a change of the membership waits for a leader to be there. */
+/** How long a membership change waits for a leader to be elected. */
 const LEADER_TIMEOUT_MS = 3_000;
 const LEADER_PAUSE_MS = 100;
 
@@ -47,7 +50,7 @@ export class NodeAdmin implements ClusterAdmin {
     this.reports = new Reports(deps);
   }
 
-  /** Until the node stops. */
+  /** Collects the other nodes' start commands until this node stops. */
   learnStarts(): void {
     this.deps.starts.start((member) => this.reports.ofOther(member));
   }
@@ -187,7 +190,7 @@ export class NodeAdmin implements ClusterAdmin {
     );
   }
 
-  /** @param there asks the leader, if that is another node */
+  /** @param there Sends the request to the leader, if that is another node. */
   async setKeyEvents(letters: string, there: (clientAddress: string) => Promise<void>): Promise<void> {
     this.requireVersion(CHANNELS_CLUSTER_VERSION, 'keyspace notifications');
     await this.atLeader((control) => control.setKeyEvents(letters), there);
@@ -207,7 +210,7 @@ export class NodeAdmin implements ClusterAdmin {
     throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
   }
 
-  /** A leader of an earlier release could only say that it does not know the request. */
+  /** Checks the cluster version first, because a leader of an earlier release could only report an unknown request. */
   private atLeaderWithUsers<T>(
     here: (control: ActorRef<ControlActor>) => Promise<T>,
     there: (clientAddress: string) => Promise<T>,
@@ -217,7 +220,10 @@ export class NodeAdmin implements ClusterAdmin {
     return this.atLeader(here, there);
   }
 
-  /** Leadership may be on its way to another node; what was refused for that is not done, and is tried again for a while. */
+  /**
+   * Retries for a while on NO_LEADER, because leadership may be moving to another node and a request rejected for that
+   * reason has no effect.
+   */
   private async atLeader<T>(
     here: (control: ActorRef<ControlActor>) => Promise<T>,
     there: (clientAddress: string) => Promise<T>,
@@ -253,7 +259,7 @@ export class NodeAdmin implements ClusterAdmin {
   }
 }
 
-/** The password itself goes no further than here. */
+/** Replaces the password with its hash, so that the plaintext goes no further. */
 async function withHash({ password, ...rest }: UserSetting): Promise<UserChange> {
   if (password === undefined) return rest;
   if (password.type === 'none') return { ...rest, password };

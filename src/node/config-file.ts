@@ -1,6 +1,7 @@
 /**
- * The configuration file of a node: YAML, and so JSON too. Fields are the flags of `node start` in camel case. Each problem
- * is told with file, line, field and what is allowed; those that only resolveConfig sees, by the origin kept here.
+ * Reads a node's configuration file, which is YAML and so may also be JSON. Its fields are the flags of `node start` in
+ * camel case. Each problem is reported with the file, line, field and allowed values. Problems that only resolveConfig
+ * detects use the origin recorded here.
  */
 import { readFileSync } from 'node:fs';
 import { isMap, isScalar, LineCounter, parseDocument, type Document, type Node as YamlNode } from 'yaml';
@@ -10,10 +11,13 @@ import type { NodeOptions } from './node-options.js';
 import { SETTING_NAMES, settingOf, type Kind, type SettingName } from './settings.js';
 import { decodeText, UnreadableText } from './text-encoding.js';
 
-/** Many times what all fields take; the time that YAML takes can grow with the square. */
+/** The size limit is many times what all fields need. YAML parsing time can grow quadratically. */
 const MAX_FILE_BYTES = 64 * 1024;
 
-/** Throws CONFIG_INVALID. Values are checked for their kind only; resolveConfig checks what they say. */
+/**
+ * Reads the file. Throws CONFIG_INVALID. Only the types of values are checked here; resolveConfig validates their
+ * content.
+ */
 export function readConfigFile(path: string): NodeOptions {
   return parseConfig(path, readText(path));
 }
@@ -45,7 +49,9 @@ export function parseConfig(path: string, typed: string): NodeOptions {
   return { ...options, origins };
 }
 
-/** Throws CONFIG_INVALID for an alias of nothing, or of too much. */
+/**
+ * Converts the document to plain values. Throws CONFIG_INVALID for an unresolved alias or excessive alias expansion.
+ */
 function valuesOf(path: string, document: Document): Readonly<Record<string, unknown>> {
   try {
     return document.toJS() as Record<string, unknown>;
@@ -57,10 +63,10 @@ function valuesOf(path: string, document: Document): Readonly<Record<string, unk
 
 const lettersOf = (name: string): string => name.toLowerCase().replace(/[-_ ]/g, '');
 const BY_LETTERS: ReadonlyMap<string, SettingName> = new Map(SETTING_NAMES.map((name) => [lettersOf(name), name]));
-/** Letters that may be wrong in what is taken for a typing mistake. */
+/** The largest edit distance that counts as a typo. */
 const MAX_DISTANCE = 2;
 
-/** maxMemory, and max-memory as the flag is called. */
+/** Looks up a setting, accepting both maxMemory and the flag spelling max-memory. */
 function fieldOf(name: string): SettingName | undefined {
   return BY_LETTERS.get(lettersOf(name));
 }
@@ -73,7 +79,10 @@ function unknownField(name: string): string {
   );
 }
 
-/** Line ends of an old Mac, and no-break spaces around names and values, as web pages have them, are nothing to YAML. */
+/**
+ * Normalises what YAML does not recognise: classic Mac line endings, and no-break spaces around names and values, as
+ * copied from web pages.
+ */
 function asPlainText(text: string): string {
   return text
     .replace(/\r\n?/g, '\n')

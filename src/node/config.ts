@@ -1,6 +1,6 @@
 /**
- * What a node is started with: options of the command line, of the environment and of a configuration file become one
- * validated NodeConfig, or an error that names the option, what it is and what it may be.
+ * Resolves a node's configuration. Options from the command line, the environment and a configuration file become one
+ * validated NodeConfig, or an error that names the option, its value and the allowed values.
  */
 import type { CompressionOptions } from '../actors/compression/compression.js';
 import type { CompressionRules } from '../actors/compression/packed-writes.js';
@@ -40,12 +40,12 @@ export interface NodeConfig extends RedisPortsConfig {
   readonly founders: readonly Founder[];
   readonly clientListen: string;
   readonly controlListen: string;
-  /** Undefined: no HTTP port. */
+  /** Undefined if the HTTP port is disabled. */
   readonly httpListen: string | undefined;
-  /** What the others are told; the ports are those of the listen addresses. */
+  /** The host advertised to others, together with the ports of the listen addresses. */
   readonly advertiseHost: string;
   readonly dataFolder: string;
-  /** Whether it takes the place of the node of its name though that one was at another address. */
+  /** Whether this node replaces the member of the same name, even if that one had another address. */
   readonly replaces: boolean;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
@@ -53,13 +53,13 @@ export interface NodeConfig extends RedisPortsConfig {
   readonly snapshots: SnapshotPolicy;
   /** A `DerivedMemoryRules`, whose limit may rise, unless `--max-memory` is given. */
   readonly memoryRules: MemoryRules;
-  /** Undefined if it does not limit the memory. */
+  /** The node's cgroup, or undefined if it does not limit memory. */
   readonly cgroup: Cgroup | undefined;
   readonly connections: ConnectionBudget;
   readonly compression: CompressionRules;
-  /** Undefined: plain text, and every caller is believed. */
+  /** Undefined if connections are plaintext and every caller is trusted. */
   readonly security: SecurityOptions | undefined;
-  /** Redis clients of other machines are served in plain text, whoever they are. */
+  /** Whether remote Redis clients are served in plaintext without authentication. */
   readonly isInsecure: boolean;
   readonly redisHangsUp: boolean;
   /** Undefined in raft mode. */
@@ -67,14 +67,14 @@ export interface NodeConfig extends RedisPortsConfig {
 }
 
 const MAX_BASE_PORT = 64_900;
-/** Below this the fixed costs of a store leave next to nothing for values. */
+/** Below this limit, the fixed overhead of a store leaves almost no memory for values. */
 const MIN_MAX_MEMORY_BYTES = 1024 ** 2;
-/** What the places of one store reach. */
+/** The most memory that one store can address. */
 const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
 
 /**
- * @param placeNumber the place of the default layout that gives what `options` leave out.
- * Throws CONFIG_INVALID.
+ * Validates the options and applies defaults. Throws CONFIG_INVALID.
+ * @param placeNumber The node of the default layout that supplies defaults for omitted options.
  */
 export function resolveConfig(options: NodeOptions, placeNumber: number, machine = NO_LIMITS): NodeConfig {
   try {
@@ -84,7 +84,7 @@ export function resolveConfig(options: NodeOptions, placeNumber: number, machine
   }
 }
 
-/** Words that have one meaning whatever their letters: ECC, Info. */
+/** Normalises the case of case-insensitive values, such as ECC or Info. */
 function withPlainWords(options: NodeOptions): NodeOptions {
   const words = SETTING_NAMES.filter((name) => settingOf(name).anyCase);
   const given = words.flatMap((name) => {
@@ -149,7 +149,7 @@ function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimi
   };
 }
 
-/** So that the last port of the last place is one. Throws CONFIG_INVALID. */
+/** Returns the base port, bounded so that the last node's highest port is still valid. Throws CONFIG_INVALID. */
 export function basePortOf({ basePort = SETTINGS.basePort.default }: Pick<NodeOptions, 'basePort'>): number {
   return whole('basePort', basePort, 1_023, MAX_BASE_PORT);
 }
@@ -160,7 +160,7 @@ export function resolveMode(text: string = DEFAULT_MODE): Mode {
   return text;
 }
 
-/** Number of first members of the default layout. Throws CONFIG_INVALID. */
+/** Returns the number of founding members of the default layout. Throws CONFIG_INVALID. */
 export function nodesOf({ mode, nodes, k, m }: Pick<NodeOptions, 'mode' | 'nodes' | 'k' | 'm'>): number {
   const known = resolveMode(mode);
   const isCode = known === 'ecc' && k !== undefined && m !== undefined && k > 0;
@@ -201,7 +201,7 @@ function parsePeer(text: string): Founder {
   return { nodeId, controlAddress };
 }
 
-/** An address that others cannot connect to is no use to them. */
+/** Returns the host to advertise. A wildcard address is rejected, since others cannot connect to it. */
 function resolveAdvertisedHost(given: string | undefined, clientListen: string): string {
   const host = given ?? parseAddress(clientListen)?.host ?? '';
   if (host === '0.0.0.0' || host === '::') {
@@ -272,7 +272,7 @@ function isLogFormat(text: string): text is LogFormat {
   return (LOG_FORMATS as readonly string[]).includes(text);
 }
 
-/** Whether the node can be reached from other machines. */
+/** Returns whether the node can be reached from other machines. */
 export function isExposed(config: NodeConfig): boolean {
   const { clientListen, controlListen, redis, redisCluster, redisSentinel, ecc } = config;
   const data = ecc === undefined ? [] : [ecc.dataListen];
@@ -281,9 +281,8 @@ export function isExposed(config: NodeConfig): boolean {
 }
 
 /**
- * From the options of a node to what protects its ports.
- *
- * Undefined where nothing is protected. Throws CONFIG_INVALID.
+ * Derives the security settings of a node's ports from its options. Returns undefined if nothing is protected. Throws
+ * CONFIG_INVALID.
  */
 function resolveSecurity(options: NodeOptions): SecurityOptions | undefined {
   const clients = filesOf('tls', options.tlsCert, options.tlsKey, options.tlsCa);
@@ -303,7 +302,7 @@ function resolveSecurity(options: NodeOptions): SecurityOptions | undefined {
   return { takesPlain: mode === 'prefer', clients, nodes };
 }
 
-/** A certificate without its key, or the reverse, is a slip. */
+/** Collects the certificate files. A certificate without its key, or the reverse, is an error. */
 function filesOf(
   flag: string,
   cert: string | undefined,
@@ -336,7 +335,7 @@ function proofOf(
   return { by: 'certificate', files: { ...files, ca: files.ca }, hasOwnAuthority: ofNodes !== undefined };
 }
 
-/** What compresses values at this node, by its settings. */
+/** Returns this node's compression options for the configured rules. */
 export function compressionOf(rules: CompressionRules): CompressionOptions {
   return { rules, random: Math.random, tryDictionary: tryDictionaryInWorker };
 }

@@ -1,4 +1,7 @@
-/** Opens the Raft log for the control thread. Raft mode writes it in place, for latency. Ecc mode renews leases there, and uses a thread. */
+/**
+ * Opens the Raft log for the control thread. Raft mode writes it on that thread, for latency. Ecc mode renews leases
+ * there, so it uses a separate thread.
+ */
 import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import type { Mode } from '../base/ids.js';
@@ -8,10 +11,10 @@ import { WriteBehindLog } from '../raft/write-behind-log.js';
 import type { LogThreadOptions, LogWriter } from './log-thread.js';
 
 const LOG_THREAD = new URL('./log-thread.js', import.meta.url);
-/** The owner of the control thread gives up sooner, and deals with a thread that is stuck. */
+/** The timeout for stopping the log thread. The control thread's owner times out sooner and handles a stuck thread. */
 const STOP_MS = 60_000;
 
-/** @param onFailure a write has failed after its call has returned */
+/** @param onFailure Called if a write fails after its call has returned. */
 export async function openControlLog(
   mode: Mode,
   options: LogThreadOptions,

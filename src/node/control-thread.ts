@@ -1,4 +1,7 @@
-/** The control thread's entry: puts the control actor together from real parts. Nothing else imports it. */
+/**
+ * The entry point of the control thread. It assembles the control actor from its real dependencies, and nothing else
+ * imports it.
+ */
 import { randomBytes } from 'node:crypto';
 import { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlOptions } from '../actors/control/control-options.js';
@@ -23,17 +26,17 @@ export interface ControlThreadOptions {
   readonly control: ControlOptions;
   readonly controlListen: string;
   readonly dataFolder: string;
-  /** Of the control port. */
+  /** The connection limit of the control port. */
   readonly maxConnections: number;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
-  /** Undefined: the ports are open. */
+  /** Undefined if the ports are unprotected. */
   readonly security: SecurityOptions | undefined;
-  /** Published by the main thread as long as it runs. */
+  /** The liveness counter, which the main thread publishes while it runs. */
   readonly pulse: SharedArrayBuffer;
-  /** Where this thread publishes the node's lease (ecc mode); read by the main thread. */
+  /** The memory in which this thread publishes the node's lease (ecc mode) for the main thread. */
   readonly lease: SharedArrayBuffer;
-  /** Where the thread that writes the Raft log publishes what it does. */
+  /** The memory in which the thread that writes the Raft log publishes its activity. */
   readonly logActivity: SharedArrayBuffer;
 }
 

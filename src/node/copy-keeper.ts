@@ -13,9 +13,9 @@ export interface CopyKeeperDeps {
   readonly dataFolder: string;
   readonly values: ValueFolder;
   readonly logger: Logger;
-  /** Whether the node knows of no group that lacks members. */
+  /** Returns whether the node knows of no group that lacks members. */
   readonly isClusterServing: () => boolean;
-  /** How long that has to hold: several times what the Raft leader needs to notice a missing node. */
+  /** How long `isClusterServing` must hold: several times what the Raft leader needs to notice a missing node. */
   readonly settleMs: number;
 }
 
@@ -32,12 +32,15 @@ export class CopyKeeper {
     this.folder = new SetAsideFolder(deps.dataFolder);
   }
 
-  /** Whether an earlier process has deleted files without learning that the cluster can do without them. */
+  /** Returns whether an earlier process deleted files without learning that the cluster can do without them. */
   hasUndecidedFiles(): Promise<boolean> {
     return this.folder.hasPending();
   }
 
-  /** Has to be called before any file is removed, and once this process owns the data directory. It is idempotent. */
+  /**
+   * Must be called after this process has taken ownership of the data directory and before any file is removed.
+   * Idempotent.
+   */
   hold(): void {
     if (this.state !== 'new') return;
     const { values, logger } = this.deps;
@@ -54,7 +57,7 @@ export class CopyKeeper {
     });
   }
 
-  /** @param reason completes "files of values are set aside, because ..." */
+  /** @param reason Completes the sentence "files of values are set aside, because ...". */
   keep(reason: string): void {
     this.hold();
     if (this.state === 'kept') return;
@@ -77,13 +80,13 @@ export class CopyKeeper {
     values.allowRemovalsAfter(kept.catch(refuse));
   }
 
-  /** Resolves when nothing is left to do. */
+  /** Stops checking, and resolves when all queued work is done. */
   stop(): Promise<void> {
     clearInterval(this.timer);
     return this.work;
   }
 
-  /** A node that has served frees the space without further delay when it is about to write new images. */
+  /** Frees the space immediately if the node has served. It is used when the node is about to write new images. */
   releaseIfServed(): Promise<void> {
     if (this.state === 'pending' && this.servingSinceMs !== undefined) this.release();
     return this.work;

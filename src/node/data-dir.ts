@@ -1,12 +1,13 @@
-/** The folder that a person names for data, where no shell has read the name before. */
+/** Resolves a data directory path that no shell has expanded. */
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { invalid } from './option-checks.js';
 
 /**
- * `~` and `$HOME` are the home folder, as in a shell: it does not replace them in a file, nor in `--data-dir=~/data`. A folder that has that very
- * name is taken as it is: there are the data of a node that was started when nobody replaced them. Throws CONFIG_INVALID for ~somebody and other variables.
+ * Expands a leading `~` or `$HOME` to the home directory, which a shell does neither in a file nor in
+ * `--data-dir=~/data`. An existing directory with the literal name is used as is, since it holds the data of a node
+ * that was started without this expansion. Throws CONFIG_INVALID for ~user and other variables.
  */
 export function resolveDataDir(path: string, home = homedir()): string {
   const [begin] = /^(~|\$HOME|\$\{HOME\})(?=[/\\]|$)/.exec(path) ?? [];

@@ -1,4 +1,4 @@
-/** What only ecc mode is started with: its code, its data port, the times of its leases. Options in, validated settings out. */
+/** Validates the settings that only ecc mode has: the erasure code, the data port and the lease timings. */
 import type { ControlTimings } from '../actors/control/control-options.js';
 import { checkCode, defaultCode, type Code } from '../cluster/code-layout.js';
 import { checkEccTimings, type EccTimings } from '../cluster/leases/ecc-timings.js';
@@ -12,24 +12,24 @@ import { address, durationOrOff, invalid, parseBytes, whole } from './option-che
 import { SETTING_NAMES, settingOf, SETTINGS, type SettingName } from './settings.js';
 
 export interface EccConfig extends Code {
-  /** host:port for the data links of the other nodes. */
+  /** The host:port for data links from other nodes. */
   readonly dataListen: string;
   readonly timings: EccTimings;
-  /** Most that this node sends to learners, bytes a second; Infinity: no limit. */
+  /** The maximum rate at which this node sends to learners, in bytes per second. Infinity means unlimited. */
   readonly recoveryRate: number;
-  /** Between two scrubs; 0: none by itself. */
+  /** The interval between scrubs. 0 disables automatic scrubs. */
   readonly scrubIntervalMs: number;
-  /** How long a node is away before its segments are rebuilt elsewhere; 0: only when they are asked for. */
+  /** How long a node must be down before its segments are rebuilt elsewhere. With 0 they are rebuilt only on demand. */
   readonly rebuildDelayMs: number;
-  /** Whether the other members confirm each read; else a lease by this machine's clock is enough. */
+  /** Whether the other members confirm each read. Otherwise a lease on this machine's clock suffices. */
   readonly confirmsReads: boolean;
-  /** What this node does, while it leads, about a group that has lost more than the code can bear. */
+  /** What this node does, as Raft leader, about a group that has lost more nodes than the code tolerates. */
   readonly onLoss: LossPolicy;
-  /** How long a node is away until this node, while it leads, gives its places to others; 0: for ever. */
+  /** How long a node must be down before this node, as Raft leader, reassigns its shard positions. 0 means never. */
   readonly replaceAfterMs: number;
-  /** What fails together with this node. */
+  /** This node's failure domain. */
   readonly zone: string;
-  /** Until `cluster persist` says otherwise. */
+  /** The persistence mode, until `cluster persist` overrides it. */
   readonly persist: Persist;
 }
 
@@ -38,7 +38,11 @@ const MAX_REBUILD_DELAY_MS = 86_400_000;
 const MAX_REPLACE_AFTER_MS = 30 * 86_400_000;
 const MAX_SCRUB_INTERVAL_MS = 366 * 86_400_000;
 
-/** @param nodes that found the cluster. @param dataListen if the options have none. Throws CONFIG_INVALID. */
+/**
+ * Resolves the ecc settings. Throws CONFIG_INVALID.
+ * @param nodes The number of founding nodes.
+ * @param dataListen The default if the options have none.
+ */
 export function resolveEcc(
   options: NodeOptions,
   nodes: number,
@@ -88,7 +92,7 @@ function resolveReads(text: string): 'lease' | 'confirmed' {
   return text;
 }
 
-/** As long as a host name may be, which it is by default. */
+/** A zone may be as long as a host name, which is its default. */
 const ZONE = /^[!-~]{1,253}$/;
 
 function resolveZone(text = ''): string {
@@ -102,7 +106,10 @@ function resolveLossPolicy(text: string): LossPolicy {
   return text;
 }
 
-/** In raft mode they would be without effect, which is not what whoever gave them expects. Throws CONFIG_INVALID. */
+/**
+ * Throws CONFIG_INVALID for ecc-only options in raft mode, where the operator would not expect them to be silently
+ * ignored.
+ */
 export function refuseEccOptions(options: NodeOptions): void {
   for (const name of SETTING_NAMES) {
     const value = options[name];
@@ -111,7 +118,10 @@ export function refuseEccOptions(options: NodeOptions): void {
   }
 }
 
-/** RS(k, m), by the number of nodes unless both are given. Throws CONFIG_INVALID with the relation that does not hold. */
+/**
+ * Returns the RS(k, m) code, derived from the number of nodes unless both k and m are given. Throws CONFIG_INVALID,
+ * naming the violated constraint.
+ */
 export function resolveCode({ k, m }: Pick<NodeOptions, 'k' | 'm'>, nodes: number): Code {
   if (k === undefined && m === undefined) return defaultCode(nodes);
   if (k === undefined)
@@ -123,7 +133,7 @@ export function resolveCode({ k, m }: Pick<NodeOptions, 'k' | 'm'>, nodes: numbe
   return { k, m };
 }
 
-/** Below a segment a second a node would refill for weeks. */
+/** At less than one segment per second, a resync would take weeks. */
 const MIN_RECOVERY_RATE = 64 * 1024;
 
 function resolveRate(given: string | number | undefined): number {
@@ -151,12 +161,14 @@ function resolveEccTimings(options: NodeOptions, { tickMs, electionTicks }: Cont
   return timings;
 }
 
-/** The lowest memory limit with which a node of this code can hold values, in whole MiB. */
+/** Returns the lowest memory limit, rounded up to whole MiB, at which a node with this code can hold values. */
 export function minMemoryBytes({ k, m }: Code): number {
   return Math.ceil(minMemoryLimitBytes({ k, m, layout: STANDARD_LAYOUT }) / 1024 ** 2) * 1024 ** 2;
 }
 
-/** A cap of which what has to be held back leaves next to nothing would refuse every write. Throws CONFIG_INVALID. */
+/**
+ * Throws CONFIG_INVALID for a memory limit that the reserve would almost use up, so that every write would be refused.
+ */
 function checkCap({ maxBytes }: MemoryRules, { k, m }: Code): void {
   const shape = { k, m, layout: STANDARD_LAYOUT };
   const least = minMemoryBytes(shape) / 1024 ** 2;

@@ -1,4 +1,4 @@
-/** The shard store put together with data links, codec and codec pool. */
+/** Assembles the shard store with its data links, codec and codec pool. */
 import { availableParallelism } from 'node:os';
 import { leaseReader } from '../actors/control/ecc/lease-memory.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
@@ -31,11 +31,14 @@ import { DerivedMemoryRules } from './memory-limit.js';
 import { presentBytes } from '../base/amounts.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 
-/** The main thread and the control thread want their cores, too. */
+/** The limit on codec threads, which leaves cores for the main thread and the control thread. */
 const MAX_CODEC_THREADS = 4;
-/** Everything has been answered or failed by then: this is for the answers to leave. */
+/** The time allowed for replies to be sent. By then every request has completed or failed. */
 const FORWARDING_GRACE_MS = 500;
-/** For so many heartbeat timeouts the cluster has to serve before a node lets go of the files that it started with. */
+/**
+ * The number of heartbeat timeouts for which the cluster must serve before a node releases the files that it started
+ * with.
+ */
 const SETTLING_TIMEOUTS = 5;
 
 export class EccPlane implements NodePlane {
@@ -152,7 +155,10 @@ export class EccPlane implements NodePlane {
     this.forwarder.close();
   }
 
-  /** The data port stays bound meanwhile: no other process begins to read what is not written yet. */
+  /**
+   * Writes the images. The data port stays bound meanwhile, so that no other process starts reading files that are not
+   * yet written.
+   */
   async save(): Promise<void> {
     const { persistence } = this;
     // Until the map has decided on the files, the node may not know the setting of its cluster either.
@@ -181,7 +187,7 @@ export class EccPlane implements NodePlane {
     return true;
   }
 
-  /** Without parity positions nothing is ever coded, but the smallest code there is stands in for none. */
+  /** With no parity positions nothing is ever encoded, but the smallest code is used as a placeholder. */
   private openCoding(k: number, m: number): Coding {
     const { kernel, addonProblem } = chooseKernel();
     const { logger, metrics } = this.deps;

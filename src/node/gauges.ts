@@ -1,4 +1,4 @@
-/** What a scrape of the metrics reads off a node. */
+/** Registers the gauges that a metrics scrape reads from a node. */
 import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
 import { LOSS_NOTICES } from '../cluster/map/cluster-map.js';
 import type { Metrics } from '../base/metrics.js';
@@ -26,7 +26,10 @@ export function registerGauges(
   metrics.gauge('mailboxMessages', { actor: 'control' }, () => control()?.pendingMessages() ?? 0);
 }
 
-/** The commit index of Raft, which only the control thread knows. A scrape shows the last answer if that thread is busy. */
+/**
+ * Exposes the Raft commit index, which only the control thread knows. If that thread is busy, a scrape shows the last
+ * known value.
+ */
 export class CommitGauge {
   private readonly control: () => ActorRef<ControlActor> | undefined;
   private readonly logger: Logger;
@@ -39,7 +42,7 @@ export class CommitGauge {
     metrics.gauge('raftCommit', {}, () => Math.max(this.commitIndex, plane.appliedIndex));
   }
 
-  /** Never rejects. */
+  /** Refreshes the value. Never rejects. */
   refresh(): Promise<void> {
     this.refreshing ??= this.ask()
       .catch((error: unknown) => this.logger.debug(errorFields(error), 'the commit index could not be read'))

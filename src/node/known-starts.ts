@@ -1,6 +1,7 @@
 /**
- * The commands that start the other nodes again, as those have said. They are needed when a node is dead and cannot be asked, so each node asks
- * all others as soon as they are there, and keeps the answers in its data folder: after a power cut the first node that is back knows them.
+ * Stores the start commands that the other nodes report for themselves. They are needed when a node is dead and cannot
+ * be asked, so each node fetches them as soon as its peers are up and keeps them in its data directory. After a power
+ * failure, the first node to return therefore knows them.
  */
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
@@ -14,24 +15,24 @@ const FILE = 'start-commands.json';
 const LOOK_MS = 2_000;
 
 export class KnownStarts {
-  /** Resolves when everything heard so far has been written. It never rejects. */
+  /** Resolves when all commands received so far have been written. Never rejects. */
   saved = Promise.resolve();
   private readonly path: string;
   private readonly logger: Logger;
   private readonly commands: Map<string, string>;
-  /** Nodes that have been asked since they were last missed. */
+  /** The nodes that have been queried since they were last seen down. */
   private readonly asked = new Set<string>();
   private view: ClusterView | undefined;
   private timer: NodeJS.Timeout | undefined;
 
-  /** @param folder of the data of this node */
+  /** @param folder This node's data directory. */
   constructor(folder: string, logger: Logger) {
     this.path = join(folder, FILE);
     this.logger = logger;
     this.commands = new Map(Object.entries(readCommands(this.path)));
   }
 
-  /** Empty where it has not said any. */
+  /** Returns a node's start command, or an empty string if it has not reported one. */
   commandOf(nodeId: string): string {
     return this.commands.get(nodeId) ?? '';
   }
@@ -56,13 +57,15 @@ export class KnownStarts {
     }
   }
 
-  /** A node that is missed may come back with other flags. */
+  /** Marks missing nodes to be queried again, since they may return with other flags. */
   onView(view: ClusterView): void {
     this.view = view;
     for (const nodeId of view.missing) this.asked.delete(nodeId);
   }
 
-  /** @param ask a node for its report, which is then heard; one that does not answer is asked again */
+  /**
+   * @param ask Requests a node's report, which is then passed to `hear`. A node that does not respond is asked again.
+   */
   start(ask: (member: Member) => Promise<unknown>): void {
     this.timer = setInterval(() => {
       const { view, asked } = this;
@@ -77,7 +80,7 @@ export class KnownStarts {
   }
 }
 
-/** None where there is no such file, or one that was spoilt: the others are asked anyway. */
+/** Reads the stored commands. A missing or corrupt file yields none, since the other nodes are queried anyway. */
 function readCommands(path: string): Readonly<Record<string, string>> {
   try {
     const read: unknown = JSON.parse(readFileSync(path, 'utf8'));

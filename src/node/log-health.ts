@@ -1,4 +1,7 @@
-/** Reports a Raft log whose disk hangs, from the main thread: the thread that writes the log is blocked then (docs/internals/replication.md, I38). */
+/**
+ * Reports a Raft log whose disk hangs. It runs on the main thread, because the thread that writes the log is blocked in
+ * that case (docs/internals/replication.md, I38).
+ */
 import { LogWatch, newLogActivityMemory } from '../actors/control/raft/log-watch.js';
 import type { Logger } from '../base/log.js';
 import { overdueFlushMs } from '../cluster/leases/ecc-timings.js';
@@ -20,12 +23,12 @@ export class LogHealth {
     });
   }
 
-  /** Says why the node is not ready, while a write is overdue. */
+  /** The reason why the node is not ready, while a write is overdue. */
   get problem(): string | undefined {
     return this.watch.isOverdue ? this.description : undefined;
   }
 
-  /** Has to be called several times a second. */
+  /** Must be called several times per second. */
   check(): void {
     this.watch.check(performance.now());
   }

@@ -1,4 +1,7 @@
-/** The entry of the thread that writes the Raft log in ecc mode (raft/write-behind-log.ts). Only its types are imported elsewhere. */
+/**
+ * The entry point of the thread that writes the Raft log in ecc mode (raft/write-behind-log.ts). Other modules import
+ * only its types.
+ */
 import { logActivityPublisher } from '../actors/control/raft/log-watch.js';
 import { runActorThread } from '../actors/runtime/thread-host.js';
 import { LIMITS } from '../base/limits.js';

@@ -1,27 +1,31 @@
 /**
- * The memory limit of a node that has no `--max-memory` but runs in a cgroup with a limit (docs/operations/sizing.md). Pure.
+ * Derives the memory limit of a node that has no `--max-memory` but runs in a cgroup with a limit
+ * (docs/operations/sizing.md). Pure.
  *
- * The operator has not chosen this limit, so it never costs data: in ecc mode it rises if the node's existing share of the cluster does
- * not fit. In raft mode a store above its limit keeps what it has anyway.
+ * The operator has not chosen this limit, so it never costs data: in ecc mode it rises if the node's existing share of
+ * the cluster does not fit. In raft mode a store above its limit keeps what it has anyway.
  */
 import type { EvictionPolicy, MemoryRules } from '../store/reclaim/memory-cap.js';
 
 const MIB = 1024 ** 2;
-/** What a process usually takes beside its data. */
+/** The memory that a process usually needs in addition to its data. */
 export const USUAL_OVERHEAD_BYTES = 200 * MIB;
-/** The same with large values under way. */
+/** The overhead while large values are in flight. */
 const PEAK_OVERHEAD_BYTES = 300 * MIB;
-/** The rest is for what grows with the data or the clients: buffers, snapshots and fragmentation. */
+/**
+ * The share of memory that data may use. The rest is for what grows with the data or the clients: buffers, snapshots
+ * and fragmentation.
+ */
 const USABLE_SHARE = 0.9;
 /** A small cgroup cannot set the peak overhead aside, and gives this share to data. */
 const SMALL_SHARE = 1 / 6;
-/** The room above the data that overwrites and cleaning need. */
+/** The headroom above the data that overwrites and cleaning need. */
 const SLACK_FACTOR = 1.12;
 const REFILL_FACTOR = 1.5;
 
 export interface Cgroup {
   readonly limitBytes: number;
-  /** How many nodes share it. */
+  /** The number of nodes that share the cgroup. */
   readonly nodes: number;
 }
 
@@ -30,7 +34,7 @@ export function derivedLimitBytes({ limitBytes, nodes }: Cgroup): number {
   return inWholeMib(Math.max(ownBytes * USABLE_SHARE - PEAK_OVERHEAD_BYTES, ownBytes * SMALL_SHARE));
 }
 
-/** Whether nodes that are full to `maxBytes` risk being killed for the memory of their cgroup. */
+/** Returns whether nodes that are filled to `maxBytes` risk being OOM-killed in their cgroup. */
 export function mayExceed({ limitBytes, nodes }: Cgroup, maxBytes: number): boolean {
   return nodes * (maxBytes + USUAL_OVERHEAD_BYTES) > limitBytes;
 }
@@ -47,8 +51,9 @@ export class DerivedMemoryRules implements MemoryRules {
   }
 
   /**
-   * Raises the limit above what the node holds. Returns whether it has changed.
-   * @param neededBytes what the node holds, and its reserve. @param isRefilling it has run out of memory before it had its whole share
+   * Raises the limit above what the node holds, and returns whether it changed.
+   * @param neededBytes The bytes that the node holds, plus its reserve.
+   * @param isRefilling Whether it ran out of memory during a resync, before it had its whole share.
    */
   raise(neededBytes: number, isRefilling: boolean): boolean {
     const { limitBytes, nodes } = this.cgroup;

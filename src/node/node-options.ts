@@ -1,7 +1,7 @@
-/** What a node can be started with: a value for each setting that somebody has given. */
+/** Defines a node's start options: one value for each setting that the operator has specified. */
 import type { SettingName, SETTINGS } from './settings.js';
 
-/** What the values of each kind of setting are. */
+/** Maps each kind of setting to its value type. */
 interface ValueOf {
   readonly text: string;
   readonly 'whole number': number;
@@ -12,10 +12,13 @@ interface ValueOf {
 
 type Values = { readonly [Name in SettingName]?: ValueOf[(typeof SETTINGS)[Name]['kind']] | undefined };
 
-/** As given, before defaults. Field names are those of the configuration file; flags are the same words with dashes. */
+/**
+ * The options as given, before defaults. Field names match the configuration file; flags use the same words with
+ * dashes.
+ */
 export interface NodeOptions extends Values {
-  /** For options that were not given as flags: what to call them in messages, like "dcache.yaml, line 3: tickMs". */
+  /** How messages refer to options that were not given as flags, such as "dcache.yaml, line 3: tickMs". */
   readonly origins?: Readonly<Partial<Record<SettingName, string>>> | undefined;
-  /** The file that these origins are in. */
+  /** The file that these origins refer to. */
   readonly configFile?: string | undefined;
 }

@@ -1,4 +1,4 @@
-/** The main thread's side of a node by its mode: its store, with what that is made from and has open. */
+/** The mode-specific part of a node's main thread: its store, with the store's dependencies and open resources. */
 import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlRequests } from '../actors/control/control-options.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
@@ -16,24 +16,24 @@ import type { Persistence } from './persistence.js';
 import type { ProcessMemory } from './process-memory.js';
 
 export interface NodePlane {
-  /** Requests and events go straight to it. */
+  /** The store, which receives requests and events directly. */
   readonly store: DataPlane;
-  /** Reads the node's data from disk at its start. Every Redis command checks it. */
+  /** Reads the node's data from disk at startup. Every Redis command checks it. */
   readonly loader: { readonly isReading: boolean };
   /** Whether every write is appended to a file: the Raft log, or the journal. */
   readonly logsWrites: boolean;
-  /** In ecc mode; raft mode has all on disk at any time. */
+  /** Present only in ecc mode. In raft mode everything is on disk at all times. */
   readonly persistence?: Persistence;
   /**
-   * Opens the ports that it has of its own, once, before the first event. Rejects with PORT_IN_USE or CONFIG_INVALID.
-   * @param service answers what other nodes ask there
+   * Opens the plane's own ports. It is called once, before the first event. Rejects with PORT_IN_USE or CONFIG_INVALID.
+   * @param service Handles the requests that other nodes send to those ports.
    */
   open(service: RpcServer): Promise<void>;
-  /** Ends whatever is still under way. */
+  /** Aborts all work still in progress. */
   stop(): void;
-  /** After `stop`, of a node that stops in good order: writes what its next life needs. Rejects with DISK_FULL. */
+  /** Writes what the next incarnation needs. It is called after `stop` on a clean shutdown. Rejects with DISK_FULL. */
   save?(): Promise<void>;
-  /** Closes what it has open, after `stop`, whether it was opened or not. */
+  /** Closes all resources. It is called after `stop`, whether or not the plane was opened. */
   close(): Promise<void>;
 }
 
@@ -48,13 +48,13 @@ export interface NodePlaneDeps {
   readonly memory: Pick<ProcessMemory, 'pool' | 'buffers'>;
   /** The lease that the control thread publishes (actors/control/ecc/lease-memory.ts). */
   readonly lease: SharedArrayBuffer;
-  /** Undefined until the control thread is up. */
+  /** Returns the control actor, or undefined until the control thread is up. */
   readonly control: () => ActorRef<ControlActor> | undefined;
-  /** What the control actor is told all the time, and does not answer. Entries are handed over. */
+  /** Sends the frequent one-way messages to the control actor. Entries are handed over. */
   readonly submit: (requests: ControlRequests, onTaken: () => void) => void;
   readonly report: (report: DataReport) => void;
-  /** To the person who waits for the node to start or stop. */
+  /** Prints a line for the operator who is waiting for the node to start or stop. */
   readonly say: (line: string) => void;
-  /** The state cannot be what it should be, or the control side is gone: the node must not go on. */
+  /** Called if the state is inconsistent or the control side is gone. The node must not continue. */
   readonly onFailure: (error: unknown) => void;
 }

@@ -1,6 +1,6 @@
 /**
- * A node: its parts put together, started and stopped in order. Main thread: client port, data plane (of raft or of ecc
- * mode), HTTP port. Control thread: Raft, its log, the control port.
+ * Assembles a node from its components, and starts and stops them in order. The main thread runs the client port, the
+ * data plane (raft or ecc) and the HTTP port. The control thread runs Raft, its log and the control port.
  */
 import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -66,13 +66,13 @@ import { newNodeIdentity } from './own-identity.js';
 import type { Calling } from './start-line.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 
-/** How long a stopping node goes on answering what it has accepted. */
+/** How long a stopping node keeps serving the requests that it has accepted. */
 const DRAIN_MS = 5_000;
-/** How long a leader that stops waits for another one. */
+/** How long a stopping leader waits for a successor. */
 const HAND_OVER_MS = 1_500;
-/** How long a scrape of the metrics waits for the control thread. */
+/** How long a metrics scrape waits for the control thread. */
 const SCRAPE_WAIT_MS = 250;
-/** What a client that speaks plain text to a port for TLS is told. */
+/** The reply to a client that speaks plaintext to a TLS port. */
 const REDIS: PortProtocol = {
   protocols: [],
   refusal: '-ERR this port requires TLS: connect with rediss:// or --tls\r\n',
@@ -86,17 +86,23 @@ const HTTP: PortProtocol = {
 const CONTROL_THREAD = new URL('./control-thread.js', import.meta.url);
 
 export interface NodeListener {
-  /** The view of the cluster has changed or, in ecc mode, the map. @param ecc undefined in raft mode */
+  /**
+   * Called when the cluster view changes or, in ecc mode, the map.
+   * @param ecc Undefined in raft mode.
+   */
   onView(view: ClusterView, ecc: EccReport | undefined): void;
-  /** The node cannot take part, and why; it goes on trying. Undefined: the obstacle is gone. */
+  /** Reports why the node cannot participate; it keeps trying. Undefined means that the obstacle is gone. */
   onObstacle(message: string | undefined): void;
-  /** Where somebody starts the node again when it ends: it was asked to restart, so it should be stopped. */
+  /**
+   * Called on a restart request, after which the node should be stopped. Provided only if a supervisor restarts the
+   * node when it exits.
+   */
   readonly onRestartAsked?: () => void;
-  /** `cluster stop`: it should be stopped, with all others. */
+  /** Called on `cluster stop`, after which the node should be stopped along with all others. */
   readonly onStopAsked?: () => void;
-  /** How far it is with what takes long at its start or stop. */
+  /** Reports the progress of slow steps during startup or shutdown. */
   readonly onProgress?: (line: string) => void;
-  /** The node has failed and is stopping by itself. */
+  /** Called when the node has failed and is stopping by itself. */
   onFailure(error: DcacheError): void;
 }
 
@@ -112,7 +118,7 @@ export class Node {
   private readonly commitGauge: CommitGauge;
   private readonly memory: ProcessMemory;
   private readonly plane: NodePlane;
-  /** Of the plane. */
+  /** The data plane's store. */
   private readonly store: DataPlane;
   private readonly lease = newLeaseMemory();
   private readonly logHealth: LogHealth;
@@ -131,10 +137,10 @@ export class Node {
   private readonly failover: ClientFailover;
   private control: ThreadActor<ControlActor, ControlEvent> | undefined;
   private httpServer: HttpServer | undefined;
-  /** What the log last said about the cluster; a view also changes with addresses, which would only repeat the line. */
+  /** The cluster view as last logged. A view also changes with addresses, which would only repeat the line. */
   private loggedView = '';
   private publishedMap: ClusterMap | undefined;
-  /** What the topology was last read from. */
+  /** The view and the map from which the topology was last derived. */
   private toldOf: readonly [ClusterView | undefined, ClusterMap | undefined] = [undefined, undefined];
   private stopMeasuring: () => void = () => undefined;
   private starting = Promise.resolve();
@@ -263,8 +269,8 @@ export class Node {
   }
 
   /**
-   * Resolves when the node listens and has opened its log; it may still be looking for the others then. Rejects with a
-   * DcacheError, having released everything, when it cannot start: PORT_IN_USE if its place is taken.
+   * Resolves when the node is listening and has opened its log, though it may still be looking for its peers. If it
+   * cannot start, it releases everything and rejects with a DcacheError: PORT_IN_USE if its ports are taken.
    */
   static async start(config: NodeConfig, logger: Logger, listener: NodeListener, calling: Calling): Promise<Node> {
     const node = new Node(config, logger, listener, calling);
@@ -282,18 +288,18 @@ export class Node {
     return this.store.currentView;
   }
 
-  /** Where Redis clients connect; empty where they cannot. */
+  /** The address for Redis clients, or an empty string if the port is closed. */
   get redisAddress(): string {
     return this.redisPorts.addressOf('standalone');
   }
 
-  /** Undefined if the port is closed. */
+  /** The Sentinel port's address and master name, or undefined if the port is closed. */
   get sentinelPort(): NodeReport['sentinel'] {
     const address = this.redisPorts.addressOf('sentinel');
     return address === '' ? undefined : { address, masterName: this.config.sentinelName };
   }
 
-  /** Clients, each connection. */
+  /** The client connections, one entry each. */
   private get connected(): readonly Connected[] {
     const guests = [...this.pubSub.guests.values()].map((describe) => describe());
     return [...this.clientServer.clients, ...guests, ...this.redisPorts.connected];
@@ -305,15 +311,15 @@ export class Node {
     return !this.hasSaved && (persist === 'stop' || persist === 'everysec');
   }
 
-  /** Why the node does not serve now, undefined when it does. */
+  /** The reason why the node is not serving, or undefined if it is. */
   get notServing(): string | undefined {
     return this.store.notServing;
   }
 
   /**
-   * Stops so that nobody misses this node: others take over what it leads while it goes on serving, then it accepts nothing more,
-   * answers what it has accepted, writes its values, and releases everything. Idempotent.
-   * @param withAll the others stop as well: nobody takes anything over, and all stay in sync
+   * Stops the node gracefully. It keeps serving while it hands its primary and leader roles over to others. It then
+   * stops accepting requests, completes those already accepted, writes its values and releases everything. Idempotent.
+   * @param withAll Whether the other nodes are stopping too, in which case there is no handover and all stay in sync.
    */
   stop(withAll = false): Promise<void> {
     this.stopping ??= this.drainAndRelease(withAll);
@@ -402,7 +408,7 @@ export class Node {
     if (events.some(({ type }) => type === 'discovery' || type === 'users' || type === 'view')) this.updateFailover();
   }
 
-  /** A report would be lost before the control thread runs. */
+  /** Does nothing until the control thread runs, because a report would be lost. */
   private updateFailover(): void {
     if (this.control !== undefined) this.failover.update(performance.now());
   }
@@ -497,7 +503,7 @@ export class Node {
     await this.handOverLeadership();
   }
 
-  /** So that the cluster does not have to notice first that its leader is gone. */
+  /** Transfers leadership, so that the cluster does not first have to detect that its leader is gone. */
   private async handOverLeadership(): Promise<void> {
     if (this.view?.role !== 'leader' || this.view.voters.length === 1) return;
     await this.control?.ref.handOverLeadership();

@@ -1,4 +1,4 @@
-/** Checks of single options, and what is said of one that is wrong: its name, what it is, and what it may be. */
+/** Validates individual options. An error states the option's name, its value and the allowed values. */
 import { parseAddress } from '../base/address.js';
 import { durationMs } from '../base/amounts.js';
 import { DcacheError } from '../base/errors.js';
@@ -17,7 +17,10 @@ export function whole(option: SettingName, value: number, low: number, high: num
   return value;
 }
 
-/** A duration in ms, 0 for `off`. @param text like 500ms, 30s or 24h. */
+/**
+ * Parses a duration into ms, or returns 0 for `off`.
+ * @param text A duration such as 500ms, 30s or 24h.
+ */
 export function durationOrOff(option: SettingName, text: string, lowMs: number, highMs: number): number {
   if (text === 'off') return 0;
   const ms = durationMs(text);
@@ -41,7 +44,7 @@ export class InvalidOption extends DcacheError {
     this.problem = problem;
   }
 
-  /** The same, calling the option by where it was given. */
+  /** Returns this error with the option identified by where it was given. */
   named(origins: Readonly<Partial<Record<SettingName, string>>>): DcacheError {
     const origin = origins[this.option];
     return origin === undefined ? this : new DcacheError(this.code, `${origin} ${this.problem}`, { cause: this });
@@ -56,7 +59,10 @@ const UNIT_BYTES = new Map([
   ['gb', 1024 ** 3],
 ]);
 
-/** A whole number of bytes, or a number with a unit, in which a kb has 1024 bytes as it has for Redis. Undefined beyond the safe integers. */
+/**
+ * Parses a whole number of bytes or a number with a unit, where a kb is 1024 bytes as in Redis. Returns undefined
+ * beyond the safe integers.
+ */
 export function parseBytes(text: string): number | undefined {
   const [, amount, unit = ''] = /^(\d+(?:\.\d+)?) ?([a-z]*)$/i.exec(text) ?? [];
   const unitBytes = UNIT_BYTES.get(unit.toLowerCase());

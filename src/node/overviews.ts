@@ -1,4 +1,7 @@
-/** What the page of a node shows of the cluster. All who look at the same moment are told from one round of questions to the other nodes. */
+/**
+ * Provides the cluster overview for a node's web dashboard. Concurrent viewers share one round of requests to the other
+ * nodes.
+ */
 import type { AuthContext } from '../service/access.js';
 import { type NodeActivity, visibleTo } from '../reports/activity/node-activity.js';
 import type { ClusterAdmin } from '../service/cluster-admin.js';
@@ -7,7 +10,10 @@ import { FINDINGS_MS, overviewOf, type Overview } from '../reports/status/overvi
 import { endpointsFlag, typedBy, type ConnectionArguments } from '../reports/status/typed-commands.js';
 
 const KEPT_MS = 900;
-/** The last moments are told again: some node may have been late, and what lasts is found in them. */
+/**
+ * The most recent samples are sent again, because a node may have reported late, and lasting problems are detected from
+ * them.
+ */
 const AGAIN_MS = FINDINGS_MS;
 
 interface Round {
@@ -21,13 +27,16 @@ export class Overviews {
   private readonly connectionArguments: ConnectionArguments;
   private last: Round | undefined;
 
-  /** @param connectionArguments for commands on the machine of this node */
+  /** @param connectionArguments The arguments for commands run on this node's machine. */
   constructor(admin: Overviews['admin'], connectionArguments: ConnectionArguments) {
     this.admin = admin;
     this.connectionArguments = connectionArguments;
   }
 
-  /** @param sinceMs moments after it, and some before. @param authContext undefined while nobody knows who may what */
+  /**
+   * @param sinceMs Returns the samples after this time, and some before it.
+   * @param authContext Undefined while the users are not yet known.
+   */
   async read(sinceMs: number, authContext: AuthContext | undefined): Promise<Overview> {
     const [report, activity] = await this.ask(Math.max(0, sinceMs - AGAIN_MS));
     const { program, flags } = this.connectionArguments;

@@ -1,4 +1,4 @@
-/** How a node introduces itself to the others. */
+/** Builds the identity that a node presents to its peers. */
 import { randomInt } from 'node:crypto';
 import { parseAddress } from '../base/address.js';
 import { assert } from '../base/assert.js';
@@ -7,7 +7,10 @@ import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from '../cluster/cluste
 import { foundersDigest, PEER_PROTOCOL, type NodeIdentity } from '../cluster/membership/node-identity.js';
 import type { NodeConfig } from './config.js';
 
-/** Draws the incarnation, so it is called once in a process life. Raft id, cluster id and version are the control side's to fill in. */
+/**
+ * Draws the incarnation, so it is called once per process. The control side fills in the Raft id, cluster id and
+ * version.
+ */
 export function newNodeIdentity(config: NodeConfig): NodeIdentity {
   const incarnation = randomInt(1, 2 ** 48 - 1);
   assert(isIncarnation(incarnation), 'an incarnation is drawn from its range');

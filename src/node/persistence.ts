@@ -1,4 +1,7 @@
-/** What a node of ecc mode does with its disk: reads its values when it starts, writes those that no journal has when it is stopped, and between knows whether they fit. */
+/**
+ * Manages the disk of an ecc-mode node. It reads the values at startup, writes those that are in no journal at
+ * shutdown, and in between monitors whether they would fit.
+ */
 import type { Checkpoints } from '../actors/ecc/disk/checkpoints.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
 import type { SlabPool } from '../store/segments/slab-pool.js';
@@ -20,36 +23,39 @@ import { CopyKeeper, type CopyKeeperDeps } from './copy-keeper.js';
 
 const LOOK_AT_DISK_MS = 10_000;
 const TELL_PROGRESS_MS = 2_000;
-/** Times what a node holds: its images, a journal as long, and what is being written. */
+/**
+ * The disk space needed, as a multiple of what the node holds: its images, a journal of the same size, and what is
+ * being written.
+ */
 const ROOM_WITH_JOURNAL = 2.5;
 
 export interface PersistenceDeps extends Pick<CopyKeeperDeps, 'isClusterServing' | 'settleMs'> {
   readonly self: GroupMember;
   readonly dataFolder: string;
-  /** The memory cap; Infinity: there is none. */
+  /** The memory limit, or Infinity if there is none. */
   readonly maxBytes: number;
   readonly logger: Logger;
-  /** Images are read into it. */
+  /** The pool into which images are read. */
   readonly pool?: SlabPool;
-  /** As it is now. */
+  /** Returns the current persistence mode. */
   readonly persist: () => Persist;
   readonly heldBytes: () => number;
   readonly checkpoints: () => Checkpoints | undefined;
   readonly codecOf: ReplayDeps['codecOf'];
-  /** To the person who waits for the node. */
+  /** Prints a line for the operator who is waiting for the node. */
   readonly say: (line: string) => void;
 }
 
 export class Persistence {
   readonly restoredImages: RestoredImages;
-  /** Only read by others. */
+  /** Whether the files are being read. Only this class sets it. */
   isReading = false;
   readonly folder: ValueFolder;
   private readonly deps: PersistenceDeps;
   private readonly copies: CopyKeeper;
-  /** Groups of which the file is of no use. */
+  /** The groups whose file is unusable. */
   private readonly unread: number[] = [];
-  /** One after the other, and all before anything is written. */
+  /** Background disk tasks. They run sequentially, and all finish before anything is written. */
   private chores = Promise.resolve();
   private freeBytes = Number.MAX_SAFE_INTEGER;
   private hasWarned = false;
@@ -77,7 +83,9 @@ export class Persistence {
     return { persist, neededBytes, freeBytes: this.freeBytes, unsavedGroups, failure };
   }
 
-  /** Changes nothing in the folder, which may still be another process's. Rejects with CONFIG_INVALID. */
+  /**
+   * Reads the files without modifying the directory, which another process may still own. Rejects with CONFIG_INVALID.
+   */
   async read(): Promise<void> {
     const { self, say } = this.deps;
     const startedAtMs = performance.now();
@@ -154,7 +162,7 @@ export class Persistence {
     return found;
   }
 
-  /** The folder is this process's from now on. */
+  /** Starts disk maintenance. From now on this process owns the directory. */
   async start(): Promise<void> {
     this.copies.hold();
     this.later(() => this.folder.removeUnfinished());
@@ -171,7 +179,9 @@ export class Persistence {
     await Promise.all([this.chores, this.copies.stop()]);
   }
 
-  /** After `stop`. Rejects with DISK_FULL if one of them could not be written, having written the others. */
+  /**
+   * Writes the images, after `stop`. If one cannot be written, it writes the others and then rejects with DISK_FULL.
+   */
   async write(all: readonly GroupImage[]): Promise<void> {
     const { self, say, checkpoints } = this.deps;
     const { others: images = all, closed } = checkpoints()?.finish(all) ?? {};
@@ -224,7 +234,7 @@ export class Persistence {
     this.refuse(`they take more than ${presentBytes(this.deps.maxBytes)}`, 'restore its previous --max-memory');
   }
 
-  /** To go on without them would lose them for a reason that a person can mend. */
+  /** Refuses to start, because continuing without the values would lose them for a reason that the operator can fix. */
   private refuse(why: string, way: string): never {
     const what = `the values in ${this.folder.path} cannot be read (${why})`;
     throw new DcacheError('CONFIG_INVALID', `${what}: ${way}, or remove that directory to start the node without them`);
@@ -253,7 +263,7 @@ export class Persistence {
 
 const READABLE = 'start the node as the user who owns its data directory';
 
-/** Says nothing of what is over soon. */
+/** Reports progress, but stays silent for work that finishes quickly. */
 class Progress {
   private readonly say: (line: string) => void;
   private saidAtMs = performance.now();

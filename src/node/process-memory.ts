@@ -38,12 +38,12 @@ export class ProcessMemory {
     this.releasedAtMs = meters.nowMs();
   }
 
-  /** To be called once all threads of the node have started. */
+  /** Call this once all threads of the node have started. */
   limitHeaps(): void {
     this.heapLimits = new HeapLimits();
   }
 
-  /** To be called several times a second, from a timer that fires anyway. */
+  /** Call this several times per second, from a timer that fires anyway. */
   maybeRelease(): void {
     this.heapLimits?.check();
     const nowMs = this.meters.nowMs();
@@ -65,7 +65,9 @@ export class ProcessMemory {
   }
 }
 
-/** For the main thread, before it starts others: this also configures malloc for the whole process. */
+/**
+ * Call this on the main thread before it starts other threads, since it also configures malloc for the whole process.
+ */
 export function openProcessMemory(logger: Logger): ProcessMemory {
   const { allocator, problem } = loadAllocator();
   if (allocator === undefined) {

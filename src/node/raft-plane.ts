@@ -1,4 +1,4 @@
-/** The data plane of raft mode: router, store and snapshots put together. */
+/** Assembles the data plane of raft mode from the router, the store and snapshots. */
 import { Compression } from '../actors/compression/compression.js';
 import type { PackedTotals } from '../actors/compression/packed-writes.js';
 import type { ControlEvent } from '../actors/control/events.js';
@@ -111,7 +111,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     return this.router.drain();
   }
 
-  /** Has no port of its own. */
+  /** Starts the plane, which has no port of its own. */
   open(): Promise<void> {
     this.compression.start();
     return Promise.resolve();
@@ -128,7 +128,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     this.forwarder.close();
   }
 
-  /** Values are here whole, on every node, and no checksum travels with them. */
+  /** Always throws: every node holds complete values, and they carry no checksum. */
   scrub(): never {
     throw new DcacheError(
       'INVALID_ARGUMENT',

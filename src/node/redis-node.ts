@@ -1,4 +1,4 @@
-/** A node as its Redis clients are shown it, and where they find it. */
+/** Describes a node as its Redis clients see it, including where they reach it. */
 import type { PubSub } from '../links/pubsub/pubsub.js';
 import type { RedisNode } from '../redis/server/redis-client.js';
 import type { NodeScripts } from '../redis/scripts/node-scripts.js';
@@ -22,12 +22,12 @@ export interface RedisNodeDeps {
   readonly runId: string;
 }
 
-/** What distinguishes the ports. */
+/** The properties that distinguish the ports. */
 export interface PortRole {
   readonly serverMode: RedisNode['serverMode'];
-  /** At the port for cluster clients. */
+  /** Returns the slot owners. Set only for the Redis Cluster port. */
   readonly owners?: () => SlotOwners;
-  /** The default is the cluster's Pub/Sub. */
+  /** The Pub/Sub broker. Defaults to the cluster's. */
   readonly broker?: RedisNode['broker'];
 }
 
@@ -82,7 +82,10 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
   };
 }
 
-/** Whether other machines reach a port in plain text, so that values are not for everybody there. */
+/**
+ * Returns whether a port is reachable in plaintext from other machines, in which case only authenticated users may
+ * access values there.
+ */
 export function servesUsersOnly({ security, isInsecure }: NodeConfig, listen: string): boolean {
   return !isLoopback(parseAddress(listen)?.host ?? '') && security?.clients === undefined && !isInsecure;
 }

@@ -27,7 +27,7 @@ export interface RedisPortsConfig {
 type ListenSetting = 'redisListen' | 'redisClusterListen' | 'sentinelListen';
 type AdvertiseSetting = 'redisAdvertise' | 'sentinelAdvertise' | 'sentinelMasterAdvertise';
 
-/** Throws CONFIG_INVALID. */
+/** Resolves the three ports from the options and defaults. Throws CONFIG_INVALID. */
 export function resolveRedisPorts(
   options: NodeOptions,
   defaults: DefaultNode,
@@ -60,7 +60,7 @@ export function resolveRedisPorts(
   };
 }
 
-/** An advertised IPv6 host has brackets. */
+/** Returns whether an advertised host is loopback. An IPv6 host has brackets. */
 function isLoopbackHost(host: string): boolean {
   return isLoopback(host.replace(/^\[|\]$/g, ''));
 }

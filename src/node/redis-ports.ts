@@ -1,4 +1,4 @@
-/** The ports of a node that speak the Redis protocol: the plain port, the port for Redis Cluster clients, and the Sentinel port. */
+/** Manages a node's Redis-protocol ports: the standalone port, the Redis Cluster port and the Sentinel port. */
 import { asDcacheError } from '../base/errors.js';
 import type { Logger } from '../base/log.js';
 import type { NodeEndpoints } from '../cluster/discovery/directory.js';
@@ -53,7 +53,7 @@ export class RedisPorts {
     return { runId: this.deps.runId, redisAddress: address('standalone'), sentinelAddress: address('sentinel') };
   }
 
-  /** Rejects with PORT_IN_USE or CONFIG_INVALID. */
+  /** Opens the ports. Rejects with PORT_IN_USE or CONFIG_INVALID. */
   async open(): Promise<void> {
     const { config, plane, sentinel } = this.deps;
     const { redis, redisCluster, redisSentinel } = config;

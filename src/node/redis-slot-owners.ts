@@ -1,4 +1,4 @@
-/** Who owns which slots of this cluster, for clients of Redis Cluster, by what the data plane knows. */
+/** Derives the slot owners for Redis Cluster clients from the data plane's state. */
 import { createHash } from 'node:crypto';
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { SlotOwner, SlotOwners } from '../redis/server/slot-owners.js';
@@ -10,12 +10,12 @@ export class SlotOwnersOfNode {
   private readonly nodeId: string;
   private readonly ownAddress: string;
   private readonly plane: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>;
-  /** Of the view and the map that it was made of: every request looks at it. */
+  /** The cached slot owners, with the view and map they were derived from. Every request reads them. */
   private made:
     | { readonly view: ClusterView | undefined; readonly map: ClusterMap | undefined; readonly owners: SlotOwners }
     | undefined;
 
-  /** @param ownAddress where clients find this node */
+  /** @param ownAddress The address at which clients reach this node. */
   constructor(nodeId: string, ownAddress: string, plane: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>) {
     this.nodeId = nodeId;
     this.ownAddress = ownAddress;

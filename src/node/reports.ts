@@ -1,4 +1,4 @@
-/** What a node says of itself and, having asked the others, of the cluster: `dcache cluster status`. */
+/** Builds a node's own report and, by querying the other nodes, the cluster report of `dcache cluster status`. */
 import type { ControlActor } from '../actors/control/control-actor.js';
 import type { DataPlane, EccMemory, EccReport } from '../actors/data/data-plane.js';
 import type { SnapshotSending } from '../actors/control/snapshots/snapshot-transfer.js';
@@ -24,15 +24,15 @@ import { mapOf } from '../service/topology.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
 import { VERSION } from './version.js';
 
-/** A member, or what will be one: raft id 0. */
+/** A member, or a future member, which has raft id 0. */
 type ListedNode = Omit<Member, 'raftId' | 'dataAddress' | 'admittedIncarnation'> & { readonly raftId: number };
 
-/** How long one node waits for the numbers of another. */
+/** How long a node waits for another node's report. */
 const REPORT_TIMEOUT_MS = 700;
 
 const NO_MEMORY: EccMemory = { capBytes: 0, freeBytes: 0, reserveBytes: 0 };
 
-/** In raft mode. */
+/** Returns the memory figures of a raft-mode node. */
 function memoryUnder({ maxBytes }: MemoryRules, usedBytes: number): EccMemory {
   if (maxBytes === Infinity) return NO_MEMORY;
   return { capBytes: maxBytes, freeBytes: Math.max(0, maxBytes - usedBytes), reserveBytes: 0 };
@@ -40,10 +40,10 @@ function memoryUnder({ maxBytes }: MemoryRules, usedBytes: number): EccMemory {
 
 const MINUTE_MS = 60_000;
 
-/** How long a node takes to answer this one. */
+/** Tracks the round-trip time from this node to another. */
 class AnswerTimes {
   private usualMs: number | undefined;
-  /** Of the last minute, and one before it. */
+  /** The samples of the last minute, plus one before it. */
   private recent: readonly { readonly atMs: number; readonly ms: number }[] = [];
 
   add(ms: number, atMs: number): Pick<NodeReport, 'answerMs' | 'leastAnswerMs'> {
@@ -61,20 +61,20 @@ export interface ReportDeps {
   readonly plane: DataPlane;
   readonly activity: ActivityWatch;
   readonly speaker: NodeIdentity;
-  /** To the other nodes. */
+  /** The dialer for connecting to other nodes. */
   readonly dialer: Dialer;
-  /** Undefined until the control thread is up. */
+  /** Returns the control actor, or undefined until the control thread is up. */
   readonly control: () => ActorRef<ControlActor> | undefined;
-  /** Where Redis clients connect; empty where they cannot. */
+  /** Returns the address for Redis clients, or an empty string if the port is closed. */
   readonly redisAddress: () => string;
   readonly sentinel: () => NodeReport['sentinel'];
   readonly scripts: Pick<ScriptTexts, 'find'>;
-  /** How this node is started again, and the others. */
+  /** The command that restarts this node. `starts` has those of the others. */
   readonly startCommand: string;
   readonly starts: KnownStarts;
-  /** Undefined when nobody would start the node again. */
+  /** Requests a restart. Undefined if no supervisor would start the node again. */
   readonly restart: (() => void) | undefined;
-  /** Stops the node, while the others stop as well. */
+  /** Stops the node as part of a cluster-wide stop. */
   readonly stop: (() => void) | undefined;
   /** Undefined in raft mode. */
   readonly persistence: Persistence | undefined;
@@ -83,7 +83,7 @@ export interface ReportDeps {
 export class Reports {
   private readonly deps: ReportDeps;
   private readonly startedAtMs = performance.now();
-  /** By node id. */
+  /** The response times by node id. */
   private readonly answers = new Map<string, AnswerTimes>();
 
   constructor(deps: ReportDeps) {
@@ -174,7 +174,7 @@ export class Reports {
     return nodes.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
   }
 
-  /** A node that does not answer is down as far as anybody can tell. */
+  /** Fetches another node's report. A node that does not respond is reported as down. */
   async ofOther(member: ListedNode): Promise<NodeReport> {
     const { starts, config } = this.deps;
     const startedAtMs = performance.now();
@@ -192,7 +192,7 @@ export class Reports {
     return { ...report, ...answers.add(ms, startedAtMs) };
   }
 
-  /** This node's own unless another one has applied more. */
+  /** Returns this node's map, unless another node has applied a newer one. */
   private async newestMap(others: readonly NodeReport[]): Promise<MapReport> {
     const own = mapOf(this.deps.plane);
     const ahead = others.reduce<NodeReport | undefined>(
@@ -230,7 +230,7 @@ async function unlessUnreachable<T>(
   }
 }
 
-/** Before the cluster is founded all that is known of the others is where they were said to be. */
+/** Lists a founder before the cluster is founded, when only its configured address is known. */
 function notHeardOf({ nodeId, controlAddress }: Founder): ListedNode {
   return { nodeId, controlAddress, raftId: 0, clientAddress: '', httpAddress: '' };
 }

@@ -1,22 +1,22 @@
 /**
- * Looks for scripts at the other nodes: a client that has loaded one at a node, and is connected to another one next, need not notice. So there is
- * no list of scripts that the nodes would have to agree on.
+ * Searches other nodes for scripts, so that a client that loads a script on one node and then connects to another
+ * notices no difference. The nodes therefore need no agreed list of scripts.
  */
 import type { DataPlane } from '../actors/data/data-plane.js';
 import { findScript } from '../grpc/cluster-client.js';
 import type { Dialer } from '../security/dialer.js';
 
 const TIMEOUT_MS = 700;
-/** What no node has known is not asked for again so soon. */
+/** How long a script that no node had is remembered as missing. */
 const FORGET_MISS_MS = 1_000;
-/** Scripts that are looked for at a time; of more nobody is asked. */
+/** The maximum number of concurrent searches. Beyond it, no node is asked. */
 const MOST_SEARCHES = 64;
 
 export class ScriptSearch {
   private readonly nodeId: string;
   private readonly plane: Pick<DataPlane, 'currentView'>;
   private readonly dialer: Dialer;
-  /** By digest: those under way, and for a while those that have found nothing. */
+  /** The searches by digest: those in progress and, for a while, those that found nothing. */
   private readonly searches = new Map<string, Promise<Uint8Array | undefined>>();
 
   constructor(nodeId: string, plane: Pick<DataPlane, 'currentView'>, dialer: Dialer) {
@@ -25,7 +25,7 @@ export class ScriptSearch {
     this.dialer = dialer;
   }
 
-  /** Resolves with its text; undefined: no node that answers knows it. */
+  /** Resolves with the script's source, or with undefined if no responding node has it. */
   readonly find = (digest: string): Promise<Uint8Array | undefined> => {
     const known = this.searches.get(digest);
     if (known !== undefined) return known;

@@ -1,6 +1,7 @@
 /**
- * The settings of a node, each declared once. From this table come NodeOptions, the flags and variables of `node start`, the fields of the
- * configuration file and docs/reference/configuration.md. What a value may say is checked where it is used: config.ts and ecc-config.ts.
+ * Declares each setting of a node once. NodeOptions, the flags and environment variables of `node start`, the fields of
+ * the configuration file and docs/reference/configuration.md are all derived from this table. Values are validated
+ * where they are used, in config.ts and ecc-config.ts.
  */
 import { BASE_PORT, DEFAULT_MODE, DEFAULT_NODES } from '../cluster/default-layout.js';
 import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
@@ -9,19 +10,22 @@ export type Kind = 'text' | 'whole number' | 'text or whole number' | 'list of t
 
 export interface Setting {
   readonly kind: Kind;
-  /** For the help of the command line, without mode and default. */
+  /** The text for the command-line help, without the mode and the default. */
   readonly description: string;
-  /** What its value looks like in the help; the name of the flag if left out. */
+  /** The value's placeholder in the help. Defaults to the flag's name. */
   readonly helpValue?: string;
-  /** As told to users: the value, which config.ts takes from here, or words where it depends on more. */
+  /**
+   * The default as shown to users: either the value itself, which config.ts takes from here, or a description if it
+   * depends on other things.
+   */
   readonly default?: string | number;
-  /** The only mode that has it; the other refuses it. */
+  /** The only mode that has this setting. The other mode rejects it. */
   readonly onlyIn?: 'ecc';
-  /** Its words have one meaning whatever their letters: ECC, Info. */
+  /** Whether its values are case-insensitive, such as ECC or Info. */
   readonly anyCase?: true;
 }
 
-/** Names are the fields of the configuration file. The order is that of the help. */
+/** All settings, in help order, keyed by their field names in the configuration file. */
 export const SETTINGS = {
   mode: {
     kind: 'text',
@@ -40,28 +44,28 @@ export const SETTINGS = {
     description: 'number of nodes in the default layout',
     default: `${DEFAULT_NODES.ecc} in ecc mode, ${DEFAULT_NODES.raft} in raft mode`,
   },
-  /** Not `port`: Kubernetes gives DCACHE_PORT to all who are beside a service of that name. */
+  /** This is not named `port`, because Kubernetes sets DCACHE_PORT in all pods next to a service named dcache. */
   basePort: {
     kind: 'whole number',
     description: 'first port of the default layout; a second cluster on the same machine needs another one',
     helpValue: 'PORT',
     default: BASE_PORT,
   },
-  /** Data positions of a group; given together with m. */
+  /** The number of data positions in a group. It must be given together with m. */
   k: {
     kind: 'whole number',
     description: 'data shards: the number of nodes needed to serve',
     default: 'depends on the number of nodes, 3 of 5',
     onlyIn: 'ecc',
   },
-  /** Parity positions of a group; given together with k. */
+  /** The number of parity positions in a group. It must be given together with k. */
   m: {
     kind: 'whole number',
     description: 'parity shards: the number of node failures tolerated',
     default: 'depends on the number of nodes, 2 of 5',
     onlyIn: 'ecc',
   },
-  /** First members: id=host:port, their control addresses. */
+  /** The founding members as id=host:port, with their control addresses. */
   peers: {
     kind: 'list of texts',
     description: 'the initial members of the cluster, with their control addresses',
@@ -73,20 +77,20 @@ export const SETTINGS = {
     description: 'listen address for control traffic between nodes',
     helpValue: 'HOST:PORT',
   },
-  /** ecc mode: where the data links of the other nodes connect. */
+  /** In ecc mode, the listen address for data links from other nodes. */
   dataListen: {
     kind: 'text',
     description: 'listen address for data links between nodes',
     helpValue: 'HOST:PORT',
     onlyIn: 'ecc',
   },
-  /** host:port, or `off`. */
+  /** The HTTP listen address as host:port, or `off`. */
   httpListen: {
     kind: 'text',
     description: 'listen address for the dashboard, /metrics and /healthz, or off',
     helpValue: 'HOST:PORT|off',
   },
-  /** Where Redis clients connect: host:port, or `off`. */
+  /** The listen address for Redis clients as host:port, or `off`. */
   redisListen: {
     kind: 'text',
     description: 'listen address for Redis clients, or off',
@@ -132,17 +136,20 @@ export const SETTINGS = {
       'close a Redis connection instead of replying TRYAGAIN, CLUSTERDOWN or an unknown outcome, which stop ' +
       'Celery workers',
   },
-  /** Host under which the other nodes and clients reach this one; the host of `listen` if left out. */
+  /** The host at which other nodes and clients reach this node. Defaults to the host of `listen`. */
   advertiseHost: { kind: 'text', description: 'host name or address that this node advertises' },
   dataDir: { kind: 'text', description: 'data directory', default: '.dcache/MODE/ID' },
-  /** With an empty data folder: to take the place of the node of its name even if that one was at another address. */
+  /** With an empty data directory, replaces the member of the same name even if that one had another address. */
   replace: {
     kind: 'true or false',
     description: 'with an empty data directory: replace the member with this id, which had another address',
   },
   logLevel: { kind: 'text', description: 'debug, info, warn, error or fatal', default: 'info', anyCase: true },
   logFormat: { kind: 'text', description: 'json, pretty or auto', default: 'auto', anyCase: true },
-  /** With the defaults, elections come after 300 to 600 ms without a leader, heartbeats every 100 ms (docs/internals/raft.md). */
+  /**
+   * With the defaults, an election starts after 300 to 600 ms without a leader, and heartbeats are sent every 100 ms
+   * (docs/internals/raft.md).
+   */
   tickMs: {
     kind: 'whole number',
     description: 'unit of --heartbeat-ticks and --election-ticks in ms',
@@ -150,20 +157,20 @@ export const SETTINGS = {
   },
   heartbeatTicks: { kind: 'whole number', description: 'ticks between Raft heartbeats', default: 2 },
   electionTicks: { kind: 'whole number', description: 'ticks without a leader before an election', default: 6 },
-  /** A main thread that has not run for so long is taken for hung. */
+  /** A main thread that has not run for this long is considered hung. */
   hangMs: {
     kind: 'whole number',
     description: 'transfer leadership when the main thread has been unresponsive for this long',
     default: 2_000,
   },
-  /** ecc mode: between two heartbeats of a node. */
+  /** In ecc mode, the interval between a node's heartbeats. */
   heartbeatMs: {
     kind: 'whole number',
     description: 'interval between the heartbeats of a node',
     default: DEFAULT_ECC_TIMINGS.heartbeatMs,
     onlyIn: 'ecc',
   },
-  /** ecc mode: how long a node may answer after a heartbeat. */
+  /** In ecc mode, how long a node may serve after a heartbeat. */
   leaseMs: {
     kind: 'whole number',
     description: 'lease duration: how long a node may serve after a heartbeat',
@@ -188,7 +195,10 @@ export const SETTINGS = {
     default: DEFAULT_ECC_TIMINGS.linkTimeoutMs,
     onlyIn: 'ecc',
   },
-  /** ecc mode: how long a node is away before its segments are rebuilt elsewhere, like 30s; `off`: only when they are asked for. */
+  /**
+   * In ecc mode, how long a node must be down before its segments are rebuilt elsewhere, such as 30s. With `off` they
+   * are rebuilt only on demand.
+   */
   rebuildDelay: {
     kind: 'text',
     description: 'rebuild the segments of a node in the background once it has been down for this long, or off',
@@ -196,7 +206,7 @@ export const SETTINGS = {
     default: '30s',
     onlyIn: 'ecc',
   },
-  /** ecc mode: lease or confirmed, see EccConfig.confirmsReads. */
+  /** In ecc mode, lease or confirmed; see EccConfig.confirmsReads. */
   reads: {
     kind: 'text',
     description: 'serve reads under a lease, or confirm each with other nodes, for machines that may be paused',
@@ -205,7 +215,7 @@ export const SETTINGS = {
     onlyIn: 'ecc',
     anyCase: true,
   },
-  /** ecc mode: between two scrubs of everything that a node holds, like 24h; `off`: none by itself. */
+  /** In ecc mode, the interval between full scrubs of a node, such as 24h. `off` disables automatic scrubs. */
   scrubInterval: {
     kind: 'text',
     description: 'interval of the background scrub, like 24h, or off',
@@ -213,7 +223,7 @@ export const SETTINGS = {
     default: '24h',
     onlyIn: 'ecc',
   },
-  /** ecc mode: see Persist. */
+  /** In ecc mode, the persistence mode; see Persist. */
   persist: {
     kind: 'text',
     description:
@@ -224,7 +234,7 @@ export const SETTINGS = {
     onlyIn: 'ecc',
     anyCase: true,
   },
-  /** ecc mode: wait or reset; see LossPolicy. */
+  /** In ecc mode, wait or reset; see LossPolicy. */
   onLoss: {
     kind: 'text',
     description:
@@ -234,7 +244,10 @@ export const SETTINGS = {
     onlyIn: 'ecc',
     anyCase: true,
   },
-  /** ecc mode: how long a node is away until others get its places and it loses its vote, like 10m; `off`: it keeps them until it is removed. */
+  /**
+   * In ecc mode, how long a node must be down before its shard positions are reassigned and it loses its vote, such as
+   * 10m. With `off` it keeps them until it is removed.
+   */
   replaceAfter: {
     kind: 'text',
     description: 'reassign the shards of a node once it has been down for this long, or off',
@@ -242,7 +255,7 @@ export const SETTINGS = {
     default: '10m',
     onlyIn: 'ecc',
   },
-  /** ecc mode: nodes of one zone fail together; the machine if left out. */
+  /** In ecc mode, the failure domain: nodes in the same zone fail together. Defaults to the machine. */
   zone: {
     kind: 'text',
     description: 'failure domain of the node, like a rack: the shards of a value are spread over zones',
@@ -256,13 +269,16 @@ export const SETTINGS = {
     description: 'take a snapshot when the log has grown by this many bytes (in ecc mode by 8 MiB at most)',
     default: 64 * 1024 * 1024,
   },
-  /** Entries of the log kept behind a snapshot. */
+  /** The number of log entries retained before a snapshot's index. */
   keptEntries: {
     kind: 'whole number',
     description: 'log entries kept after a snapshot, for lagging followers',
     default: 1_000,
   },
-  /** ecc mode: bytes a second that a node sends to learners at most, with a unit like `50mb` if wanted; `off` for no limit. */
+  /**
+   * In ecc mode, the maximum bytes per second that a node sends to learners, optionally with a unit such as `50mb`.
+   * `off` means unlimited.
+   */
   recoveryRate: {
     kind: 'text or whole number',
     description: 'maximum bytes per second sent to resyncing nodes, like 50mb',
@@ -270,7 +286,10 @@ export const SETTINGS = {
     default: 'off, which uses the capacity that clients leave',
     onlyIn: 'ecc',
   },
-  /** Bytes that the store may hold: a whole number, or one with a unit like `512mb`; `off` for no cap; `auto` derives it from the cgroup. */
+  /**
+   * The store's memory limit in bytes: an integer, optionally with a unit such as `512mb`. `off` means unlimited, and
+   * `auto` derives it from the cgroup.
+   */
   maxMemory: {
     kind: 'text or whole number',
     description:
@@ -279,7 +298,7 @@ export const SETTINGS = {
     helpValue: 'BYTES|512mb|2gb|auto|off',
     default: 'auto',
   },
-  /** What happens when that is reached: noeviction, lru or ttl. */
+  /** The eviction policy at the memory limit: noeviction, lru or ttl. */
   eviction: {
     kind: 'text',
     description:
@@ -329,7 +348,7 @@ export const SETTINGS = {
     default: 'require if there is a certificate or a secret',
     anyCase: true,
   },
-  /** As `cluster start`, systemd and Docker can. */
+  /** Whether a supervisor such as `cluster start`, systemd or Docker restarts the node. */
   supervised: {
     kind: 'true or false',
     description: 'a supervisor restarts the node whenever it exits, so `cluster restart` may stop it',
@@ -344,12 +363,15 @@ export type SettingName = keyof typeof SETTINGS;
 
 export const SETTING_NAMES = Object.keys(SETTINGS) as readonly SettingName[];
 
-/** For whoever goes through all of them; `SETTINGS.name` knows more about a single one. */
+/**
+ * Returns a setting with its general type, for code that iterates over all of them. `SETTINGS.name` has the more
+ * precise type.
+ */
 export function settingOf(name: SettingName): Setting {
   return SETTINGS[name];
 }
 
-/** heartbeatTimeoutMs -> heartbeat-timeout-ms */
+/** Converts a setting's name to its flag, such as heartbeatTimeoutMs to heartbeat-timeout-ms. */
 export function flagOf(name: SettingName): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }

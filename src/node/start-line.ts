@@ -1,6 +1,7 @@
 /**
- * The command that starts a node again, made by the node itself from what it was started with. It works in any folder and terminal: paths are
- * absolute, and variables have become flags. Passwords and secrets are in files, of which it has the names only.
+ * Builds the command that restarts a node, from the options that it was started with. The command works in any
+ * directory and terminal: paths are absolute and environment variables become flags. Passwords and secrets stay in
+ * files, of which it contains only the names.
  */
 import { isAbsolute, resolve } from 'node:path';
 import { quoted } from '../base/shell-words.js';
@@ -9,13 +10,13 @@ import type { NodeConfig } from './config.js';
 import type { NodeOptions } from './node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from './settings.js';
 
-/** How people call this program to start the node again, and to ask its cluster. */
+/** How operators invoke this program to restart the node and to query its cluster. */
 export interface Calling {
   readonly startCommand: string;
   readonly connectionArguments: ConnectionArguments;
 }
 
-/** @param program as a shell finds it, quoted */
+/** @param program The quoted name or path by which a shell finds the program. */
 export function callingOf(options: NodeOptions, config: NodeConfig, program: string): Calling {
   return {
     startCommand: startLine(options, config, program),
@@ -23,14 +24,14 @@ export function callingOf(options: NodeOptions, config: NodeConfig, program: str
   };
 }
 
-/** What a client needs to know to believe the nodes. */
+/** Returns the flag that a client needs to verify the nodes. */
 function tlsFlag({ security }: NodeConfig): string {
   if (security?.clients === undefined || security.takesPlain) return '';
   const { ca } = security.clients;
   return ca === undefined ? ' --tls' : ` --tls-ca ${quoted(resolve(ca))}`;
 }
 
-/** Said first, as the node has understood them, or true only of the start that was. */
+/** Settings that are either emitted first with their resolved values, or that apply only to the original start. */
 const SAID_OTHERWISE: readonly SettingName[] = [
   'id',
   'mode',
@@ -59,7 +60,7 @@ export function startLine(options: NodeOptions, config: NodeConfig, program: str
   return [program, ...words.map(quoted)].join(' ');
 }
 
-/** Nothing for what is so anyway, by default or by the configuration file. */
+/** Returns the flag for a setting, or nothing if the default or the configuration file already provides the value. */
 function wordsOf(name: SettingName, options: NodeOptions): readonly string[] {
   const value = options[name];
   const { default: usual, helpValue } = settingOf(name);

@@ -1,4 +1,4 @@
-/** Starts a node from options, in the place that they name or, if they name none, in the first free one. */
+/** Starts a node from its options, as the node that they name or else as the first free node of the default layout. */
 import { openLogger } from '../system/logger.js';
 import { DcacheError } from '../base/errors.js';
 import type { Logger } from '../base/log.js';
@@ -14,14 +14,13 @@ import { readMachineLimits } from '../system/machine-limits.js';
 
 export interface StartedNode {
   readonly node: Node;
-  /** Resolves when every line of the log has been written. */
+  /** Resolves when all log lines have been written. */
   readonly closeLog: () => Promise<void>;
 }
 
 /**
- * Rejects with a DcacheError when no place is free or the node cannot start.
- *
- * @param program how a shell calls it, for whoever has to start the node again
+ * Starts a node. Rejects with a DcacheError if no node of the default layout is free or the node cannot start.
+ * @param program How a shell invokes the program, for the operator who must restart the node.
  */
 export async function startNode(options: NodeOptions, listener: NodeListener, program: string): Promise<StartedNode> {
   const fixed = options.id === undefined ? undefined : (nodeNumberOf(options.id) ?? 1);

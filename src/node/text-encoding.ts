@@ -1,19 +1,22 @@
 /**
- * Text files as people save them: what their first bytes say of their encoding, and their text, whole or piece by piece. Bytes that are no
- * text in that encoding are an error with its line; they are never replaced by a sign that stands for anything.
+ * Detects the encoding of a text file from its first bytes, and decodes it whole or in chunks. Invalid bytes cause an
+ * error with a line number, and are never turned into a replacement character.
  */
 import { isUtf8 } from 'node:buffer';
 
 type Decoder = InstanceType<typeof TextDecoder>;
 
 export interface Encoding {
-  /** As TextDecoder knows it, or utf-32, which nobody here reads. */
+  /** The encoding's name as TextDecoder knows it, or utf-32, which is unsupported. */
   readonly name: string;
-  /** Length of the byte-order mark, which is no part of the text. */
+  /** The length of the byte-order mark, which is not part of the text. */
   readonly markBytes: number;
 }
 
-/** By the byte-order mark, or by the zeros that UTF-16 has beside the plain letters with which a file of data begins; else UTF-8. */
+/**
+ * Detects the encoding from the byte-order mark, or from the zero bytes that UTF-16 has in the ASCII characters with
+ * which a data file begins. Defaults to UTF-8.
+ */
 export function encodingOf(head: Uint8Array): Encoding {
   const [a = 1, b = 1, c = 1, d = 1] = head;
   if (a === 0xef && b === 0xbb && c === 0xbf) return { name: 'utf-8', markBytes: 3 };
@@ -24,7 +27,7 @@ export function encodingOf(head: Uint8Array): Encoding {
   return { name: a === 0 ? 'utf-16be' : 'utf-8', markBytes: 0 };
 }
 
-/** The encoding by a name that people give it, like latin1 or cp1252. Undefined for an unknown one. */
+/** Resolves a common encoding name such as latin1 or cp1252. Returns undefined for an unknown name. */
 export function encodingNamed(name: string): string | undefined {
   const [, page] = /^(?:cp|windows|ansi)?[-_ ]?(125\d|874)$/i.exec(name.trim()) ?? [];
   try {
@@ -34,13 +37,13 @@ export function encodingNamed(name: string): string | undefined {
   }
 }
 
-/** Bytes that are no text in the encoding that they were taken for. */
+/** Reports bytes that are invalid in the assumed encoding. */
 export class UnreadableText extends Error {
   override readonly name = 'UnreadableText';
   readonly encoding: string;
-  /** From 1; undefined where lines cannot be told. */
+  /** The 1-based line, or undefined if it cannot be determined. */
   readonly line: number | undefined;
-  /** What stands before that line in the piece. */
+  /** The text of the chunk before that line. */
   readonly before: string;
 
   constructor(encoding: string, line?: number, before = '') {
@@ -51,14 +54,14 @@ export class UnreadableText extends Error {
   }
 }
 
-/** The text of a whole file. Throws UnreadableText. */
+/** Decodes a whole file. Throws UnreadableText. */
 export function decodeText(bytes: Buffer): string {
   const { name, markBytes } = encodingOf(bytes);
   const pieces = new TextPieces(name);
   return pieces.take(bytes.subarray(markBytes)) + pieces.end();
 }
 
-/** Decodes a text piece by piece; UTF-8 in whole lines. */
+/** Decodes text in chunks. UTF-8 must be supplied in complete lines. */
 export class TextPieces {
   private readonly encoding: string;
   /** Undefined for UTF-8. */
@@ -71,7 +74,7 @@ export class TextPieces {
     this.decoder = isOther ? new TextDecoder(encoding, { fatal: true, ignoreBOM: true }) : undefined;
   }
 
-  /** Throws UnreadableText. */
+  /** Decodes a chunk. Throws UnreadableText. */
   take(bytes: Buffer): string {
     if (this.encoding === 'utf-32') throw new UnreadableText('utf-8');
     if (this.decoder !== undefined) return this.decode(this.decoder, bytes);
@@ -81,7 +84,7 @@ export class TextPieces {
     return text;
   }
 
-  /** What was left over. Throws UnreadableText when the text ends within a character. */
+  /** Returns any remaining text. Throws UnreadableText if the input ends within a character. */
   end(): string {
     return this.decoder === undefined ? '' : this.decode(this.decoder, undefined);
   }
@@ -113,7 +116,10 @@ function countLines(text: string): number {
   return text.match(/\r\n?|\n/g)?.length ?? 0;
 }
 
-/** What Windows-1252 has from 0x80 to 0x9f. Node 20 takes it for Latin-1, where there are control characters. */
+/**
+ * The characters of Windows-1252 from 0x80 to 0x9f. Node 20 decodes that encoding as Latin-1, which has control
+ * characters there.
+ */
 const PRINTED_SIGNS = '€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ';
 
 function withPrintedSigns(text: string): string {

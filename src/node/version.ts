@@ -3,7 +3,10 @@ import { readFileSync } from 'node:fs';
 
 export const VERSION = readVersion();
 
-/** A program that was put into one file together with this has no such manifest, and starts all the same. */
+/**
+ * Reads the version from package.json. An application that bundles this package into one file has no such manifest, and
+ * must still start.
+ */
 function readVersion(): string {
   try {
     const manifest: unknown = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));

@@ -1,47 +1,49 @@
 /**
- * Elements in an order, found, inserted and removed by their place: a B+ tree whose nodes know how many elements are below each of their children (Knuth, The
- * Art of Computer Programming 3, 6.2.3). Lists, sorted sets and streams are made of it. Whatever the size, a command reads and writes a few pages (page.ts).
+ * This module implements a counted B+ tree, whose nodes store the number of elements below each child (Knuth, The Art
+ * of Computer Programming 3, 6.2.3), so that elements are found, inserted and removed by rank. Lists, sorted sets and
+ * streams are built on it. A command reads and writes only a few pages (page.ts), whatever the size.
  *
  *   root   := count(varint) height(varint) next number(varint) page          height 0: the page has elements
  *   branch := implied(varint) page
  *
- * The *implied* child of a branch is the one below which something changed last. It has what the others leave of the branch's count, so the next change
- * there need not write the branch: a push or a pop writes the root and one page, at any height.
+ * The *implied* child of a branch is the one below which the last change happened. Its count is the branch's count
+ * minus those of the other children, so the next change there need not write the branch: a push or pop writes the root
+ * and one page, at any height.
  */
 import { ByteReader } from '../base/byte-reader.js';
 import { bytesEqual, EMPTY_BYTES, fromLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { encodeChild, Page, withNumbers } from './page.js';
 
-/** Where pages are kept. To get one it may have to ask somebody, whoever that is. */
+/** The storage for pages. A read may have to yield a query to its caller. */
 export interface PageStore<Question, Answer> {
   get(name: string): Generator<Question, Uint8Array | undefined, Answer>;
-  /** These are about to be wanted: to ask for many at once is cheaper. */
+  /** Prefetches pages that are about to be needed, because one query for many is cheaper. */
   read?(names: readonly string[]): Generator<Question, void, Answer>;
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;
 }
 
 export interface OrderedOptions {
-  /** Elements are in the order of their bytes. */
+  /** Whether the elements are ordered by their bytes. */
   readonly isSorted: boolean;
-  /** So many bytes at their beginning tell sorted elements apart; all if left out. */
+  /** The length of the prefix that distinguishes sorted elements. The default is the whole element. */
   readonly keyBytes?: number;
-  /** What a page takes, about; larger elements have one of their own. */
+  /** The approximate size of a page. A larger element gets its own page. */
   readonly pageBytes?: number;
 }
 
 export const PAGE_BYTES = 1024;
-/** Elements for which reading ahead pays. */
+/** The number of elements from which reading ahead pays off. */
 const WORTH_READING_AHEAD = 256;
-/** At a time: whoever is asked may let others have their turn. */
+/** The maximum number of elements read ahead at a time, so that the store can let other work run in between. */
 const MOST_READ_AHEAD = 2_000;
-/** A page with fewer may have large ones: it is read when it is needed. */
+/** A page with fewer elements than this may hold large ones, so it is read only on demand. */
 const SMALL_ELEMENTS = 4;
 const ROOT = 'r';
 const PAGE = 'p';
 
-/** One page on the way down, and the item that is wanted of it. */
+/** One step of a descent: a page and the index of the wanted item in it. */
 interface Turn {
   readonly page: Page;
   readonly number: number;
@@ -54,9 +56,12 @@ export class CountedBTree<Question, Answer> {
   private readonly keyBytes: number;
   private readonly pageBytes: number;
   private root: Page;
-  /** All others that have been read or made, by number. Their counts are all true. */
+  /** All other pages that have been read or created, by number. Their counts are all accurate. */
   private readonly pages = new Map<number, Page>();
-  /** Levels of those that are to be written, or removed if they are no more; 0: it has elements. The root has the number 0. */
+  /**
+   * The level of each page that must be written, or removed if it no longer exists, by number. Level 0 is a leaf. The
+   * root has number 0.
+   */
   private readonly changed = new Map<number, number>();
   private height = 0;
   private nextNumber = 1;
@@ -82,7 +87,7 @@ export class CountedBTree<Question, Answer> {
     return this.changed.size === 0;
   }
 
-  /** Those from place `from` to `to`, which is excluded. */
+  /** Returns the elements from rank `from` up to but excluding `to`. */
   *slice(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
     const found: Uint8Array[] = [];
     const end = Math.min(to, this.count);
@@ -97,7 +102,7 @@ export class CountedBTree<Question, Answer> {
     return found;
   }
 
-  /** Asks for the pages of those places, with one question for all of a branch. */
+  /** Prefetches the pages for those ranks, with one query per branch. */
   *readAhead(from: number, to: number): Generator<Question, void, Answer> {
     for (let place = Math.max(0, from); place < Math.min(to, this.count);) {
       const path: Turn[] = [];
@@ -114,13 +119,16 @@ export class CountedBTree<Question, Answer> {
     }
   }
 
-  /** The page that has the element at `place`, and the place of its first one. Borrowed until the next change. */
+  /**
+   * Returns the page that holds the element at rank `place`, and the rank of its first element. The page is borrowed
+   * until the next change.
+   */
   *pageAt(place: number): Generator<Question, { readonly page: Page; readonly first: number }, Answer> {
     const { page, index } = yield* this.descend(place, []);
     return { page, first: place - index };
   }
 
-  /** How many come before `key`, whether it is there or not. Sorted elements only. */
+  /** Returns the number of elements before `key`, whether or not it is present. The elements must be sorted. */
   *rankOf(key: Uint8Array): Generator<Question, number, Answer> {
     let [page, place] = [this.root, 0];
     for (let level = this.height; level > 0; level--) {
@@ -142,14 +150,14 @@ export class CountedBTree<Question, Answer> {
     this.split(path, page, at);
   }
 
-  /** Returns what was there. */
+  /** Removes a range of elements and returns them. */
   *remove(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
     const removed = yield* this.slice(from, to);
     yield* this.discard(from, to);
     return removed;
   }
 
-  /** As `remove`, without reading pages of which all elements go. Returns how many there were. */
+  /** Like `remove`, but does not read pages that are removed entirely. Returns the number of elements removed. */
   *discard(from: number, to: number): Generator<Question, number, Answer> {
     const count = Math.max(0, Math.min(to, this.count) - from);
     for (let left = count; left > 0;) {
@@ -166,7 +174,7 @@ export class CountedBTree<Question, Answer> {
     return count;
   }
 
-  /** Writes what has changed to the store, the root last. */
+  /** Writes the changed pages to the store, the root last. */
   save(): void {
     if (this.changed.size === 0) return;
     for (const [number, level] of this.changed) {
@@ -183,7 +191,7 @@ export class CountedBTree<Question, Answer> {
     else this.store.set(ROOT, withNumbers([this.count, this.height, this.nextNumber], this.root.bytes));
   }
 
-  /** @param level of the child */
+  /** @param level The level of the child. */
   private *child(parent: Page, index: number, level: number): Generator<Question, Page, Answer> {
     const number = parent.numberAt(index);
     return this.pages.get(number) ?? this.takeChild(parent, index, level, yield* this.store.get(PAGE + number));
@@ -205,8 +213,10 @@ export class CountedBTree<Question, Answer> {
   }
 
   /**
-   * To the element at `place`. @param path takes the branches on the way
-   * @param unwanted so many from there on: a page that has no others is not read, and an empty one stands for it
+   * Descends to the element at rank `place`.
+   * @param path Receives the branches taken.
+   * @param unwanted The number of elements from there on that are not needed. A page that holds only those is not read,
+   *   and an empty page stands in for it.
    */
   private *descend(place: number, path: Turn[], unwanted = 0): Generator<Question, Turn, Answer> {
     let { root: page, count } = this;
@@ -239,7 +249,10 @@ export class CountedBTree<Question, Answer> {
     }
   }
 
-  /** Where a page has become too large there are two, and so on upwards. @param at where something was inserted */
+  /**
+   * Splits a page that has grown too large, and propagates the split upwards.
+   * @param at The index of the insertion.
+   */
   private split(path: Turn[], grown: Page, at: number): void {
     let [page, place] = [grown, at];
     for (let level = 0; page.bytes.length > this.pageBytes && page.length > (level > 0 ? 3 : 1); level++) {
@@ -269,8 +282,8 @@ export class CountedBTree<Question, Answer> {
   }
 
   /**
-   * Upwards from a page that has lost some elements: empty pages go, and small ones are joined with a neighbour.
-   * @param hasNewFirst it has lost its first one, and somebody may look at that
+   * Rebalances upwards from a page that has lost elements. Empty pages are removed, and small ones are merged.
+   * @param hasNewFirst Whether the page has lost its first element, which its parent may use as a separator.
    */
   private *mend(path: readonly Turn[], shrunk: Page, hasNewFirst: boolean): Generator<Question, void, Answer> {
     let page = shrunk;
@@ -298,7 +311,7 @@ export class CountedBTree<Question, Answer> {
     }
   }
 
-  /** @param level of the two */
+  /** @param level The level of the two pages. */
   private *join(turn: Turn, level: number): Generator<Question, void, Answer> {
     const { page: parent } = turn;
     const left = Math.max(0, turn.index - 1);
@@ -310,7 +323,7 @@ export class CountedBTree<Question, Answer> {
     this.drop(turn, left + 1, level);
   }
 
-  /** @param level of the child that goes */
+  /** @param level The level of the child being removed. */
   private drop({ page: parent, number }: Turn, index: number, level: number): void {
     this.pages.delete(parent.numberAt(index));
     this.changed.set(parent.numberAt(index), level).set(number, level + 1);
@@ -322,15 +335,15 @@ export class CountedBTree<Question, Answer> {
   }
 }
 
-/** How many elements there are, by the root alone. */
+/** Returns the number of elements, reading only the root. */
 export function countIn(root: Uint8Array | null | undefined): number {
   return root ? new ByteReader(root).varint() : 0;
 }
 
-/** The page of which `countIn` tells. */
+/** The name of the root page, which `countIn` reads. */
 export const ROOT_NAME = fromLatin1(ROOT);
 
-/** Else whoever looks for what was in it would never end. */
+/** Returns the error for a missing page. Without it, a search for the page's elements would never terminate. */
 function pageMissing(): DcacheError {
   return new DcacheError('INTERNAL', 'a page of the collection is missing');
 }

@@ -1,32 +1,35 @@
 /**
- * One page of an order. It is read and changed in its bytes: a command is about one item among a hundred, and makes no objects of the others.
+ * This module implements one page of a counted B+ tree. A page is read and changed in its encoded form, because a
+ * command concerns one item among a hundred and should not create objects for the others.
  *
  *   page  := (length(varint) item)*
  *   item  := element | child
- *   child := count(4 bytes, little-endian) number(varint) first          `first`: what its first element begins with
+ *   child := count(4 bytes, little-endian) number(varint) first          `first`: the prefix of its first element
  */
 import { ByteSlab } from '../base/bytes.js';
 
 const COUNT_BYTES = 4;
-/** Pages last for one command. */
+/** The allocator for pages, which live only for one command. */
 const SLAB = new ByteSlab();
 
 export class Page {
-  /** The child whose count is not to be believed where the page is stored: it has what the others leave (counted-btree.ts). */
+  /**
+   * The index of the child whose stored count is not valid, because it is derived from the others (counted-btree.ts).
+   */
   implied = 0;
   private content: Uint8Array;
   /** Whether `content` may be written to. */
   private isOwn = false;
-  /** Where each item begins, with its length; and where the last one ends. */
+  /** The offset of each item, including its length prefix, followed by the end of the last item. */
   private starts: number[];
 
-  /** @param bytes borrowed, and never written to */
+  /** @param bytes The encoded page, which is borrowed and never modified. */
   constructor(bytes: Uint8Array) {
     this.content = bytes;
     this.starts = startsIn(bytes);
   }
 
-  /** Of a page with children: borrowed until the next change. */
+  /** The encoded page. For a branch, the bytes are borrowed until the next change. */
   get bytes(): Uint8Array {
     return this.content;
   }
@@ -35,18 +38,18 @@ export class Page {
     return this.starts.length - 1;
   }
 
-  /** A view that stays as it is. */
+  /** Returns a view of an element, which later changes do not affect. */
   element(index: number): Uint8Array {
     return this.content.subarray(this.itemAt(index), this.startOf(index + 1));
   }
 
-  /** Whether that element has these bytes. */
+  /** Returns whether the element at `index` has these bytes. */
   equals(index: number, element: Uint8Array): boolean {
     const start = this.itemAt(index);
     return this.startOf(index + 1) - start === element.length && this.compare(start, index, element) === 0;
   }
 
-  /** Elements below a child. */
+  /** Returns the number of elements below a child. */
   countAt(index: number): number {
     const { content } = this;
     const at = this.itemAt(index);
@@ -59,7 +62,7 @@ export class Page {
     );
   }
 
-  /** Elements below the children before that one. */
+  /** Returns the number of elements below the children before `index`. */
   countBefore(index: number): number {
     let count = 0;
     for (let i = 0; i < index; i++) count += this.countAt(i);
@@ -83,22 +86,24 @@ export class Page {
     return this.content.subarray(this.firstStart(index), this.startOf(index + 1));
   }
 
-  /** Of sorted elements, how many are lower than `key`. */
+  /** Returns how many of the sorted elements are lower than `key`. */
   rankOf(key: Uint8Array): number {
     return this.search(0, (index) => this.compare(this.itemAt(index), index, key) >= 0);
   }
 
-  /** Of sorted children, the last that does not begin behind `key`. With what the first one begins is never looked at. */
+  /**
+   * Returns the last of the sorted children that does not start after `key`. The first child's start is never examined.
+   */
   childFor(key: Uint8Array): number {
     return this.search(1, (index) => this.compare(this.firstStart(index), index, key) > 0) - 1;
   }
 
-  /** The item in which half of the bytes are reached, but not the first. */
+  /** The index of the item that reaches the midpoint of the bytes, but never the first item. */
   get middle(): number {
     return this.search(1, (index) => 2 * this.startOf(index + 1) >= this.content.length);
   }
 
-  /** Removes `count` items, and puts a copy of `item` in their place. */
+  /** Replaces `count` items with a copy of `item`. */
   splice(index: number, count: number, item?: Uint8Array): void {
     const { content, starts } = this;
     const [from, to] = [this.startOf(index), this.startOf(index + count)];
@@ -114,7 +119,7 @@ export class Page {
     this.isOwn = true;
   }
 
-  /** The items from `index` on become a page of their own. */
+  /** Splits off the items from `index` on into a new page. */
   cut(index: number): Page {
     const upper = new Page(this.content.subarray(this.startOf(index)));
     this.splice(index, this.length - index);
@@ -142,7 +147,7 @@ export class Page {
     return behindNumber(this.content, this.itemAt(index) + COUNT_BYTES);
   }
 
-  /** Of the bytes from `start` to the end of that item with `key`. */
+  /** Compares the bytes from `start` to the end of item `index` with `key`. */
   private compare(start: number, index: number, key: Uint8Array): number {
     const length = this.startOf(index + 1) - start;
     for (let i = 0, shared = Math.min(length, key.length); i < shared; i++) {
@@ -152,7 +157,7 @@ export class Page {
     return length - key.length;
   }
 
-  /** The first index for which it holds, as it does for all behind it; the length if there is none. */
+  /** Returns the first index at which the monotonic predicate holds, or the length if there is none. */
   private search(from: number, holds: (index: number) => boolean): number {
     let [low, high] = [from, this.length];
     while (low < high) {
@@ -171,7 +176,7 @@ export function encodeChild(count: number, number: number, first: Uint8Array): U
   return bytes;
 }
 
-/** A copy of `rest` behind some varints. */
+/** Returns the given varints followed by a copy of `rest`. */
 export function withNumbers(numbers: readonly number[], rest: Uint8Array): Uint8Array {
   const bytes = SLAB.take(numbers.reduce((sum, number) => sum + numberBytes(number), rest.length));
   bytes.set(
@@ -194,7 +199,7 @@ function writeCount(bytes: Uint8Array, at: number, count: number): void {
   for (let i = 0; i < COUNT_BYTES; i++) bytes[at + i] = count >>> (8 * i);
 }
 
-/** Not by shifts: a queue gets through more than 2^32 pages. */
+/** Reads a varint without shifts, because a queue can go through more than 2^32 pages. */
 function readNumber(bytes: Uint8Array, start: number): number {
   let value = 0;
   for (let at = behindNumber(bytes, start) - 1; at >= start; at--) value = value * 0x80 + ((bytes[at] ?? 0) & 0x7f);

@@ -1,4 +1,4 @@
-/** The page of a node: the cluster at a glance, asked for anew every two seconds while somebody looks. */
+/** Implements a node's web dashboard, a cluster overview that is polled every two seconds while it is being viewed. */
 import { presentBytes } from '../base/amounts.js';
 import { presentResident } from '../reports/resident.js';
 import type { Overview, Timeline } from '../reports/status/overview.js';
@@ -10,7 +10,7 @@ import { joined, since } from './timelines.js';
 
 const PERIOD_MS = 2_000;
 const PATIENCE_MS = 5_000;
-/** Of two, up to 16 TiB. */
+/** The powers of two up to 16 TiB. */
 const POWERS = Array.from({ length: 45 }, (_, power) => 2 ** power);
 const HEALTH_CLASSES = { HEALTHY: 'well', DEGRADED: 'strained', UNAVAILABLE: 'bad' } as const;
 const IDLE = 'No requests.';
@@ -47,7 +47,7 @@ const section = (title: string, ...children: readonly Child[]): HTMLElement =>
 const folded = (title: string, ...children: readonly Child[]): HTMLElement =>
   element('details', {}, element('summary', {}, title), ...children);
 
-/** What the charts show, in minutes. */
+/** The selector for the charts' time range, in minutes. */
 const span = element(
   'select',
   {},

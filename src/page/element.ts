@@ -1,4 +1,4 @@
-/** Elements of a page. What is put into them is text, never markup. */
+/** Creates DOM elements. Their content is always inserted as text, never as markup. */
 export type Child = Node | string | number | undefined;
 
 const nodesOf = (children: readonly Child[]): readonly (Node | string)[] =>
@@ -16,12 +16,15 @@ export function element<Name extends keyof HTMLElementTagNameMap>(
 }
 
 export interface TableOptions {
-  /** What stands in a heading; its name if left out. */
+  /** Returns the content of a column heading. Defaults to the column's name. */
   readonly heading?: (name: string) => Child;
   readonly total?: readonly Child[];
 }
 
-/** A table for whoever reads, scrolls or tabs through it. The first cell of a row is its heading. @param words columns that are no numbers */
+/**
+ * Creates an accessible table that can be scrolled and tabbed through. The first cell of a row is its heading.
+ * @param words The columns that are not numeric.
+ */
 export function table(
   caption: string,
   head: readonly string[],
@@ -53,7 +56,7 @@ export function table(
   );
 }
 
-/** A part of the page that is drawn anew only when what it shows has changed: whoever reads or copies it is not disturbed. */
+/** A part of the page that is redrawn only when its data changes, so that reading or copying it is not disturbed. */
 export class Part<Shown> {
   readonly node: HTMLElement;
   private readonly draw: (shown: Shown) => readonly Child[];

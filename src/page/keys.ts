@@ -1,4 +1,7 @@
-/** Looks up a key, and lists those that begin like it. What is asked goes into the body of a request: keys stay out of addresses, and of logs. */
+/**
+ * Looks up a key and lists the keys with that prefix. The query is sent in the request body, to keep keys out of URLs
+ * and logs.
+ */
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { legible } from '../base/legible.js';
 import type { ShownKey, ShownKeys } from '../reports/key-lookup.js';
@@ -33,7 +36,7 @@ export const keySearch = element(
   list,
 );
 
-/** Answers to earlier questions come too late. */
+/** Counts the queries, so that replies to earlier ones can be discarded. */
 let asked = 0;
 
 keySearch.querySelector('form')?.addEventListener('submit', (event) => {

@@ -1,4 +1,4 @@
-/** Lines over an axis of numbers, with what happened meanwhile. */
+/** Draws a line chart over a numeric axis, with markers for events. */
 import uPlot from 'uplot';
 import { amount } from '../base/amounts.js';
 import type { LineChart } from '../bench/report/page/chart.js';
@@ -6,7 +6,7 @@ import { Plot, type Look, type Options } from './plot.js';
 
 const HEIGHT = 330;
 const PERCENTILES = [0, 50, 90, 99, 99.9, 99.99, 99.999];
-/** Of the numbers of moments. */
+/** The radius of an event's numbered label. */
 const LABEL_RADIUS = 9;
 
 export function drawLines(place: HTMLElement, chart: LineChart): void {
@@ -21,7 +21,7 @@ export function drawLines(place: HTMLElement, chart: LineChart): void {
   new Plot(place, HEIGHT, (look) => optionsOf(chart, look), data);
 }
 
-/** How many nines a percentile has; the longest of all has a place behind them. */
+/** Returns the number of nines in a percentile. The maximum gets its own position after the last. */
 function nines(percentile: number, most: number): number {
   return percentile >= 100 ? most + 0.5 : Math.min(most, -Math.log10(1 - percentile / 100));
 }
@@ -66,7 +66,7 @@ function shade(plot: uPlot, { shaded }: LineChart, { colour }: Look): void {
   ctx.fillRect(from, bbox.top, Math.max(2, to - from), bbox.height);
 }
 
-/** Numbered lines; neighbours are at different heights, so that both numbers can be read. */
+/** Draws numbered event lines. Neighbouring labels are at different heights, so that both stay readable. */
 function markMoments(plot: uPlot, chart: LineChart, { colour }: Look): void {
   const { ctx, bbox } = plot;
   const size = LABEL_RADIUS * devicePixelRatio;

@@ -1,12 +1,12 @@
-/** Words that say what they mean: to whoever points at them, taps them or comes to them by the keyboard. */
+/** Renders terms that show their definition on hover, tap or keyboard access. */
 import { meaningOf } from '../reports/status/words.js';
 import { element, type Child } from './element.js';
 
-/** One for all: the words themselves are drawn anew every few seconds. */
+/** One popover is shared by all terms, because the terms themselves are redrawn every few seconds. */
 const meaning = element('div', { class: 'meaning', popover: 'auto' });
 const LARGEST_PART = 0.9;
 
-/** @param shown if it is not the word itself */
+/** @param shown The displayed text, if it differs from the term. */
 export function term(word: string, shown = word): Child {
   const words = meaningOf(word);
   if (words === undefined) return shown;

@@ -1,14 +1,14 @@
-/** A plot of uPlot in the colours of the page, as wide as there is room, drawn anew when either changes. */
+/** Wraps a uPlot plot that uses the page's colours and the available width, and is redrawn when either changes. */
 import uPlot from 'uplot';
 
 export type Options = Omit<uPlot.Options, 'width' | 'height'>;
 
-/** What the style sheet says. */
+/** The appearance defined by the style sheet. */
 export interface Look {
-  /** Of a variable of CSS. */
+  /** Returns the value of a CSS colour variable. */
   readonly colour: (name: string) => string;
   readonly axis: uPlot.Axis;
-  /** Of a series: lines differ by more than their colour. */
+  /** Returns the style of a series. Lines differ by more than their colour. */
   readonly line: (series: number) => Pick<uPlot.Series, 'stroke' | 'width' | 'dash'>;
 }
 
@@ -31,7 +31,7 @@ export class Plot {
   private plot: uPlot | undefined;
   private data: uPlot.AlignedData;
 
-  /** @param place in the page, or about to be */
+  /** @param place The container, which is in the page or about to be. */
   constructor(place: HTMLElement, height: number, options: Plot['options'], data: uPlot.AlignedData) {
     this.place = place;
     this.height = height;
@@ -46,7 +46,7 @@ export class Plot {
     this.plot?.setData(data);
   }
 
-  /** With other options. */
+  /** Redraws the plot with fresh options. */
   draw(): void {
     this.plot?.destroy();
     const { clientWidth: width } = this.place;

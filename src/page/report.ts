@@ -1,4 +1,4 @@
-/** Draws the plots of a benchmark report, each into its place, from the data in the page. */
+/** Draws each plot of a benchmark report into its container, from the data embedded in the page. */
 import type { Chart } from '../bench/report/page/chart.js';
 import { drawLines } from './line-chart.js';
 import { drawRows } from './row-chart.js';

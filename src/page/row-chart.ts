@@ -1,4 +1,4 @@
-/** A row for each name, with bars, ranges and marks along an axis of numbers. */
+/** Draws a chart with one row per name, and bars, ranges and marks along a numeric axis. */
 import type uPlot from 'uplot';
 import { amount } from '../base/amounts.js';
 import type { RowChart } from '../bench/report/page/chart.js';
@@ -6,7 +6,7 @@ import { Plot, type Look, type Options } from './plot.js';
 
 const ROW_HEIGHT = 46;
 const AXIS_HEIGHT = 100;
-/** Of the height of a row. */
+/** The sizes of bars and marks, as fractions of the row height. */
 const BAR = 0.5;
 const THIN = 0.08;
 const MARK = 0.13;

@@ -1,4 +1,4 @@
-/** The parts of the page that are text and tables. */
+/** Renders the dashboard's text and table sections. */
 import { presentBytes, presentTime } from '../base/amounts.js';
 import { presentResident } from '../reports/resident.js';
 import type { Finding } from '../reports/status/findings.js';
@@ -19,7 +19,7 @@ export const clock = (atMs: number): string => new Date(atMs).toLocaleTimeString
 
 export const percent = (value: number | null): string => (value === null ? '–' : `${Math.round(100 * value)}%`);
 
-/** What is wrong, and what to type about it. */
+/** Renders the problems, and the commands that address them. */
 export function findings(all: readonly Finding[]): readonly Child[] {
   if (all.length === 0) return [element('p', {}, 'No problems.')];
   return all.map(({ severity, text, toDo }) =>
@@ -32,7 +32,7 @@ export function findings(all: readonly Finding[]): readonly Child[] {
   );
 }
 
-/** A command stands at the end, behind a colon. */
+/** Renders a sentence that may end with a colon and a command. */
 function withCommand(sentence: string): readonly Child[] {
   const [, words = sentence, command] =
     /^(.*?): ((?:'[^']*dcache'|[\w./-]*\bdcache|top)(?: .*)?)$/.exec(sentence) ?? [];
@@ -49,7 +49,7 @@ function withCommand(sentence: string): readonly Child[] {
 
 const EXPLAINED: TableOptions = { heading: (word) => term(word) };
 
-/** Of WORDS. Those of ecc mode only are left out in raft mode. */
+/** The column names, which are keys of WORDS. The ecc-only columns are omitted in raft mode. */
 const COLUMNS: readonly Word[] = [
   ...([
     'node',
@@ -150,14 +150,14 @@ function roleOf({ up, role, notServing, isShortOfNodes }: NodeOverview): Child {
 
 type Memory = Pick<Total, 'bytes' | 'capBytes' | 'freeBytes'>;
 
-/** "1.2 GiB of 2.0 GiB" */
+/** Formats memory use, for example "1.2 GiB of 2.0 GiB". */
 function memoryInWords({ bytes, capBytes }: Memory): string {
   return capBytes === 0 ? presentBytes(bytes) : `${presentBytes(bytes)} of ${presentBytes(capBytes)}`;
 }
 
 const freeShare = ({ capBytes, freeBytes }: Memory): string => percent(capBytes === 0 ? null : freeBytes / capBytes);
 
-/** A bar of its classes, and the sum in words. */
+/** Renders a bar of the node's memory classes, and the total as text. */
 function memory(node: NodeOverview): HTMLElement {
   const { bytes, bytesFor, capBytes } = node;
   const classes = Object.entries(bytesFor);
@@ -182,7 +182,7 @@ export interface HeldGroups {
   readonly nodes: readonly Pick<NodeOverview, 'nodeId'>[];
 }
 
-/** A row a group, a column a node. */
+/** Renders a table with one row per group and one column per node. */
 export function groups({ groups: all, nodes: members }: HeldGroups): readonly Child[] {
   const names = members.map(({ nodeId }) => nodeId);
   const rows = all.map((group) => [String(group.id), ...names.map((name) => partIn(group, name))]);
@@ -251,7 +251,7 @@ export function events({ events: all }: Pick<Overview, 'events'>): readonly Chil
   ];
 }
 
-/** The day as well, unless it is this one. */
+/** Formats a time, including the date unless it is today. */
 function when(atMs: number): string {
   const [day, today] = [atMs, Date.now()].map((time) => new Date(time).toLocaleDateString());
   return day === today ? clock(atMs) : `${day} ${clock(atMs)}`;
@@ -271,7 +271,7 @@ export function clients({ clients: all }: Pick<Overview, 'clients'>): readonly C
   return [table('Clients', head, rows, head.slice(3), EXPLAINED)];
 }
 
-/** What "RS(3,2)" says. */
+/** Explains the erasure code's notation, such as "RS(3,2)". */
 export function code({ groups: [first] }: Pick<Overview, 'groups'>): string {
   if (first === undefined) return '';
   const m = first.positions.filter(({ role }) => role === 'parity').length;

@@ -1,4 +1,4 @@
-/** Lines over time, with a sentence that says what there is to see. */
+/** Draws a time-series chart with a summary sentence. */
 import type uPlot from 'uplot';
 import { element } from './element.js';
 import { term } from './meanings.js';
@@ -6,11 +6,11 @@ import { Plot, type Look, type Options } from './plot.js';
 
 export interface TimeChartOptions {
   readonly title: string;
-  /** A value with its unit. */
+  /** Formats a value with its unit. */
   readonly present: (value: number) => string;
-  /** The axis reaches so far at least. */
+  /** The minimum extent of the value axis. */
   readonly least: number;
-  /** How far the lines of the axis may be apart, ascending; round numbers if left out. */
+  /** The allowed grid-line spacings, in ascending order. Defaults to round numbers. */
   readonly steps?: readonly number[];
 }
 
@@ -21,7 +21,7 @@ export interface Line {
 
 const HEIGHT = 170;
 
-/** Values with gaps on both sides, which no line goes to. */
+/** Returns the indexes of values with gaps on both sides, which no line segment reaches. */
 function alone({ data }: uPlot, series: number): number[] | null {
   const values = data[series] ?? [];
   const isGap = (at: number): boolean => values[at] === null || values[at] === undefined;
@@ -51,7 +51,7 @@ export class TimeChart {
     this.plot = new Plot(place, HEIGHT, (look) => this.plotOptions(look), [[]]);
   }
 
-  /** @param times in ms since 1970 */
+  /** @param times The timestamps in ms since the Unix epoch. */
   show(summary: string, times: readonly number[], lines: readonly Line[]): void {
     if (this.summary.textContent !== summary) this.summary.textContent = summary;
     this.plot.setData([times.map((ms) => ms / 1000), ...lines.map(({ values }) => [...values])]);

@@ -1,15 +1,15 @@
-/** What the page remembers of the last day, so that it asks only for what is new. */
+/** Keeps the dashboard's data for the last day, so that it only has to request new samples. */
 import type { Timeline, TimelineColumn } from '../reports/status/overview.js';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-/** Of the hours before the last one a moment in so long is enough. */
+/** For data older than an hour, one sample per this interval is kept. */
 const LONG_SPAN_MS = 300_000;
 
 /** During an upgrade or a rollback, the answer may come from a node of a release that does not report resident memory. */
 type ReceivedTimeline = Omit<Timeline, 'residentBytes'> & Partial<Timeline>;
 
-/** The end of what is known is told again, and may be different. */
+/** Merges new samples into the known ones. The most recent known samples are sent again and may have changed. */
 export function joined(known: Timeline | undefined, received: ReceivedTimeline): Timeline {
   const news = { ...received, residentBytes: received.residentBytes ?? received.endMs.map(() => null) };
   if (known === undefined) return news;
@@ -25,7 +25,7 @@ export function joined(known: Timeline | undefined, received: ReceivedTimeline):
   return Object.fromEntries(entries) as Timeline; // the same columns
 }
 
-/** The end of it. */
+/** Returns the part of a timeline after `sinceMs`. */
 export function since(timeline: Timeline, sinceMs: number): Timeline {
   const first = timeline.endMs.findIndex((endMs) => (endMs ?? 0) > sinceMs);
   const columns = Object.keys(timeline) as TimelineColumn[];

@@ -1,21 +1,24 @@
 /**
- * Membership changes as they are proposed, and their bytes in the log. What they do to a configuration is in
+ * Defines proposed membership changes and their encoding in the log. Their effect on a configuration is in
  * configuration.ts.
  *
- * Bytes: one byte for the transition, a varint for the number of changes, then for each one byte for its type and a
- * varint for the id; the rest is the caller's context. No bytes at all is the change that leaves a joint configuration.
+ * Encoding: one byte for the transition, a varint for the number of changes, and for each change one byte for its type
+ * and a varint for the id. The remainder is the caller's context. An empty encoding is the change that leaves a joint
+ * configuration.
  */
 import { concatBytes, EMPTY_BYTES } from '../base/bytes.js';
 
 export interface ConfChange {
   readonly type: 'add-voter' | 'add-learner' | 'remove' | 'update';
-  /** Raft id. `update` changes nothing in the core; it tells the shell of a new address. */
+  /** The node's raft id. `update` changes nothing in the core; it informs the shell of a new address. */
   readonly id: number;
 }
 
 /**
- * `auto`: a joint configuration only if more than one voter changes, left by itself. `joint-implicit`: always joint, left
- * by itself. `joint-explicit`: always joint, left when the shell proposes {@link LEAVE_JOINT}.
+ * How a change uses joint consensus:
+ * - `auto`: joint only if more than one voter changes, and left automatically;
+ * - `joint-implicit`: always joint, and left automatically;
+ * - `joint-explicit`: always joint, and left when the shell proposes {@link LEAVE_JOINT}.
  */
 export type Transition = 'auto' | 'joint-implicit' | 'joint-explicit';
 
@@ -23,14 +26,14 @@ export type Transition = 'auto' | 'joint-implicit' | 'joint-explicit';
 export interface ConfChangeV2 {
   readonly transition: Transition;
   readonly changes: readonly ConfChange[];
-  /** The shell's own words about the change, e.g. an address; opaque to the core. */
+  /** The shell's data about the change, such as an address. It is opaque to the core. */
   readonly context: Uint8Array;
 }
 
-/** Leaves a joint configuration. */
+/** The change that leaves a joint configuration. */
 export const LEAVE_JOINT: ConfChangeV2 = { transition: 'auto', changes: [], context: EMPTY_BYTES };
 
-/** Whether the change has to go through a joint configuration, and how that is left. */
+/** Returns how the joint configuration is left if the change must go through one, and otherwise undefined. */
 export function entersJoint(change: ConfChangeV2): { readonly autoLeave: boolean } | undefined {
   switch (change.transition) {
     case 'auto':
@@ -42,7 +45,7 @@ export function entersJoint(change: ConfChangeV2): { readonly autoLeave: boolean
   }
 }
 
-/** Whether the change leaves a joint configuration: that is what a change of nobody means. */
+/** Returns whether the change leaves a joint configuration, which is what an empty change means. */
 export function leavesJoint(change: ConfChangeV2): boolean {
   return change.changes.length === 0;
 }
@@ -50,7 +53,7 @@ export function leavesJoint(change: ConfChangeV2): boolean {
 const TRANSITIONS: readonly Transition[] = ['auto', 'joint-implicit', 'joint-explicit'];
 const CHANGE_TYPES: readonly ConfChange['type'][] = ['add-voter', 'add-learner', 'remove', 'update'];
 
-/** More than a group can have members; a longer list is damaged. */
+/** A bound above any real group size. A longer list is corrupt. */
 const MAX_CHANGES = 1024;
 
 function encodeVarint(value: number, into: number[]): void {
@@ -62,7 +65,10 @@ function encodeVarint(value: number, into: number[]): void {
   into.push(rest);
 }
 
-/** Fresh bytes for the `data` of an entry. {@link LEAVE_JOINT} is no bytes, so that no size limit can refuse it. */
+/**
+ * Encodes a change as the `data` of an entry, in newly allocated bytes. {@link LEAVE_JOINT} encodes as empty, so that
+ * no size limit can refuse it.
+ */
 export function encodeConfChange(change: ConfChangeV2): Uint8Array {
   if (leavesJoint(change) && change.context.length === 0) return EMPTY_BYTES;
   const head: number[] = [TRANSITIONS.indexOf(change.transition)];
@@ -74,7 +80,7 @@ export function encodeConfChange(change: ConfChangeV2): Uint8Array {
   return concatBytes([Uint8Array.from(head), change.context]);
 }
 
-/** Reads bytes one after the other; running past the end is remembered instead of thrown. */
+/** Reads bytes sequentially. Reading past the end sets `failed` instead of throwing. */
 class Reader {
   private position = 0;
   private readonly bytes: Uint8Array;
@@ -112,7 +118,7 @@ class Reader {
   }
 }
 
-/** The change in the `data` of an entry of either conf-change type, or undefined when the bytes are not one. */
+/** Decodes the `data` of an entry of either conf-change type. Returns undefined if it is malformed. */
 export function decodeConfChange(data: Uint8Array): ConfChangeV2 | undefined {
   if (data.length === 0) return LEAVE_JOINT;
   const reader = new Reader(data);

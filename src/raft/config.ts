@@ -1,65 +1,77 @@
-/** The options of one Raft node. Validated once, by the constructor of RawNode. */
+/** Defines the options of one Raft node. The constructor of RawNode validates them once. */
 import { assert } from '../base/assert.js';
 import type { Prng } from '../base/prng.js';
 import type { RaftStorage } from './types.js';
 
 /**
- * `safe` asks a quorum about each read (one round trip, shared by the reads that wait). `lease-based` answers at once while
- * a quorum was heard from, and needs `checkQuorum`. It is what etcd/raft has under that name and no more: for up to an
- * election timeout after a network split, a hand-over or a restart of voters, a deposed leader may answer from an old
- * state. dcache reads the safe way.
+ * `safe` confirms each read with a quorum, in one round trip shared by all waiting reads. `lease-based` replies
+ * immediately as long as a quorum was heard from, and requires `checkQuorum`. It gives only the guarantees of
+ * etcd/raft's mode of that name: for up to an election timeout after a network partition, a leadership transfer or a
+ * restart of voters, a deposed leader may serve stale reads. dcache uses `safe`.
  */
 export type ReadOnlyMode = 'safe' | 'lease-based';
 
 export interface RaftConfig {
-  /** A positive safe integer. A node that has lost its log never comes back under the same one. */
+  /** The raft id, a positive safe integer. A node that has lost its log never returns under the same id. */
   readonly id: number;
   /**
-   * Ticks without a leader after which a follower may campaign; each election draws from electionTicks ..
-   * 2 × electionTicks − 1. More than heartbeatTicks, ten times it by custom.
+   * The ticks without a leader after which a follower may campaign. Each election draws its timeout from electionTicks
+   * .. 2 × electionTicks − 1. It must exceed heartbeatTicks, and is conventionally ten times as large.
    */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
   /**
-   * Where the leader has been silent for long and was there all the same, an election timeout is up to so many times as long for a
-   * while (base/adaptive-timeout.ts). Default 1: never.
+   * The maximum factor by which the election timeout is temporarily stretched after a leader was silent for long but
+   * turned out to be alive (base/adaptive-timeout.ts). The default of 1 disables this.
    */
   readonly maxPatience?: number;
   readonly storage: RaftStorage;
-  /** Source of the election timeouts. Used by this node alone. */
+  /** The source of the randomized election timeouts, used only by this node. */
   readonly prng: Prng;
   /**
-   * Index up to which the state machine has applied the log, for a restart: normally that of the latest snapshot. The
-   * configuration that `storage` gives as its initial state is the one of this index. Default: the last compacted one.
+   * On a restart, the index up to which the state machine has applied the log, normally that of the latest snapshot.
+   * The initial configuration in `storage` is the one at this index. Defaults to the last compacted index.
    */
   readonly applied?: number;
-  /** Entries and hard state are written by threads of their own; see StorageAppend. Default false. */
+  /** Whether entries and hard state are written by separate threads; see StorageAppend. Defaults to false. */
   readonly asyncStorageWrites?: boolean;
-  /** Bytes of entries (entryBytes) in one `append`, which holds at least one. 0: exactly one. Default: no limit. */
+  /**
+   * The maximum bytes of entries (entryBytes) in one `append`, which always holds at least one entry. 0 means exactly
+   * one entry. Unlimited by default.
+   */
   readonly maxAppendBytes?: number;
-  /** Bytes of committed entries under application at a time, but at least one entry. Default: maxAppendBytes. */
+  /**
+   * The maximum bytes of committed entries being applied at a time, but at least one entry. Defaults to maxAppendBytes.
+   */
   readonly maxCommittedBytesPerReady?: number;
-  /** Payload bytes of uncommitted entries that a leader holds before it drops proposals. Default: no limit. */
+  /** The payload bytes of uncommitted entries that a leader holds before it drops proposals. Unlimited by default. */
   readonly maxUncommittedBytes?: number;
-  /** `append` messages with entries that are under way to one follower. Default 256. */
+  /** The maximum number of `append` messages with entries in flight to one follower. Defaults to 256. */
   readonly maxInflightAppends?: number;
-  /** Payload bytes under way to one follower; at least maxAppendBytes. Default: no limit. */
+  /** The maximum payload bytes in flight to one follower, at least maxAppendBytes. Unlimited by default. */
   readonly maxInflightBytes?: number;
-  /** Reads that may wait for a quorum or for the leader's first commit. Default 8192. */
+  /** The maximum number of reads waiting for a quorum or for the leader's first commit. Defaults to 8192. */
   readonly maxPendingReads?: number;
-  /** A leader that does not hear from a quorum for electionTicks steps down, and followers keep to a live leader. */
+  /**
+   * If set, a leader that does not hear from a quorum for electionTicks steps down, and followers stick to a live
+   * leader.
+   */
   readonly checkQuorum?: boolean;
-  /** Ask whether an election could be won before the term is raised. */
+  /** If set, a node checks whether it could win an election before it raises its term. */
   readonly preVote?: boolean;
-  /** Default `safe`. */
+  /** Defaults to `safe`. */
   readonly readOnlyMode?: ReadOnlyMode;
-  /** A follower drops proposals instead of forwarding them. */
+  /** If set, a follower drops proposals instead of forwarding them. */
   readonly disableProposalForwarding?: boolean;
-  /** Accept membership changes that do not fit the configuration in force; for shells that order them themselves. */
+  /**
+   * If set, membership changes that do not fit the current configuration are accepted. This is for shells that order
+   * the changes themselves.
+   */
   readonly disableConfChangeValidation?: boolean;
   /**
-   * A leader that is removed, or made a learner, steps down when it applies that. Better to hand over first: in a group of
-   * two the other voter may miss the commit, and cannot be elected without the vote of the one that left.
+   * If set, a leader that is removed or demoted to learner steps down when it applies that change. It is better to
+   * transfer leadership first: in a group of two, the other voter may miss the commit, and cannot be elected without
+   * the vote of the node that left.
    */
   readonly stepDownOnRemoval?: boolean;
 }

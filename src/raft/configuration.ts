@@ -1,19 +1,19 @@
 /**
- * How membership changes act on a configuration (Raft thesis, 4.2.1 learners, 4.3 joint consensus). Pure: a configuration
- * is a ConfState, a change makes a new one or says why it cannot be made.
+ * Applies membership changes to a configuration (Raft thesis, 4.2.1 learners, 4.3 joint consensus). It is pure: a
+ * configuration is a ConfState, and a change yields either a new one or the reason why it is impossible.
  *
- * A node's place: voter (incoming), outgoing voter, learner, or, while it is still an outgoing voter, learner-to-be
- * (`learnersNext`). Nobody is voter and learner at once.
+ * A node is a voter (incoming), an outgoing voter, a learner, or a future learner (`learnersNext`) while it is still an
+ * outgoing voter. No node is both a voter and a learner.
  */
 import { assertNever } from '../base/assert.js';
 import { entersJoint, leavesJoint, type ConfChange, type ConfChangeV2 } from './conf-change.js';
 import type { ConfState } from './types.js';
 
 export type ConfChangeProblem =
-  /** Only leaving is possible while a joint configuration is in force. */
+  /** A joint configuration is in effect, so the only possible change is to leave it. */
   | 'already-joint'
   | 'not-joint'
-  /** Nobody could vote any more. */
+  /** The change would leave no voters. */
   | 'no-voters-left'
   /** More than one voter changes, which is safe only through a joint configuration. */
   | 'needs-joint';
@@ -28,7 +28,7 @@ export function isJoint(conf: ConfState): boolean {
   return conf.votersOutgoing.length > 0;
 }
 
-/** Everybody whom a leader replicates to, ascending. */
+/** Returns the ids of all nodes that a leader replicates to, in ascending order. */
 export function memberIds(conf: ConfState): readonly number[] {
   return ascending(new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners]));
 }
@@ -37,7 +37,7 @@ export function isVoter(conf: ConfState, id: number): boolean {
   return conf.voters.includes(id) || conf.votersOutgoing.includes(id);
 }
 
-/** The configuration that `change` makes of `conf`. */
+/** Returns the configuration that results from applying `change` to `conf`. */
 export function changeConfiguration(conf: ConfState, change: ConfChangeV2): ConfChangeOutcome {
   if (leavesJoint(change)) return leaveJoint(conf);
   if (isJoint(conf)) return impossible('already-joint');
@@ -61,7 +61,7 @@ function leaveJoint(conf: ConfState): ConfChangeOutcome {
   return { type: 'changed', conf: left };
 }
 
-/** A configuration while changes are made to it. */
+/** A mutable configuration, used while changes are applied. */
 class Draft {
   readonly voters: Set<number>;
   outgoing: Set<number>;
@@ -98,7 +98,7 @@ class Draft {
     }
   }
 
-  /** From everywhere but the outgoing voters, which do not change. */
+  /** Removes the id from all sets except the outgoing voters, which do not change. */
   private remove(id: number): void {
     this.voters.delete(id);
     this.learners.delete(id);
@@ -126,7 +126,10 @@ function ascending(ids: ReadonlySet<number>): readonly number[] {
   return [...ids].sort((a, b) => a - b);
 }
 
-/** Whether a configuration that came from outside keeps the rules above. One without voters is that of an empty log. */
+/**
+ * Returns whether an externally supplied configuration obeys the rules above. A configuration without voters is that of
+ * an empty log.
+ */
 export function isValidConfiguration(conf: ConfState): boolean {
   const { voters, votersOutgoing, learners, learnersNext, autoLeave } = conf;
   const lists = [voters, votersOutgoing, learners, learnersNext];

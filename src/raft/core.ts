@@ -1,7 +1,7 @@
 /**
- * The state of one Raft node and the few operations that every part of the protocol shares. The protocol itself is in
- * election.ts (becoming leader), replication.ts and leader.ts (being leader), follower.ts (following), membership.ts
- * (changing the group); raft.ts brings each message to its place.
+ * Holds the state of one Raft node and the few operations that all parts of the protocol share. The protocol itself is
+ * in election.ts (becoming leader), replication.ts and leader.ts (leading), follower.ts (following) and membership.ts
+ * (changing the group). raft.ts dispatches the messages.
  */
 import { assert } from '../base/assert.js';
 import { AdaptiveTimeout } from '../base/adaptive-timeout.js';
@@ -13,7 +13,10 @@ import type { ReadState, Role, SoftState } from './ready.js';
 import { Tracker } from './tracker.js';
 import type { HardState } from './types.js';
 
-/** Election timeouts for which a long silence of a leader is remembered: a minute, as dcache counts. */
+/**
+ * The number of election timeouts for which a leader's long silence is remembered. With dcache's timings this is one
+ * minute.
+ */
 const REMEMBERED_TIMEOUTS = 200;
 
 export class RaftCore {
@@ -23,47 +26,50 @@ export class RaftCore {
   readonly tracker: Tracker;
   readonly reads = new ReadQueue();
 
-  /** Never goes back (Raft paper, 5.1). */
+  /** The current term, which never decreases (Raft paper, 5.1). */
   term = 0;
-  /** Raft id that got this node's vote in `term`, 0 if nobody has. */
+  /** The raft id that this node voted for in `term`, or 0 if it has not voted. */
   vote = 0;
   role: Role = 'follower';
-  /** Leader of `term`, 0 if not known. At most one node is ever named here in one term. */
+  /** The leader of `term`, or 0 if unknown. At most one node is ever recorded here per term. */
   leader = 0;
 
-  /** Index of the log as of which the configuration in `tracker` holds: a membership change or a snapshot. */
+  /** The log index of the membership change or snapshot that established the configuration in `tracker`. */
   confIndex = 0;
-  /** To whom this leader is handing over, 0 if to nobody. Meanwhile it takes no proposals. */
+  /** The target of a leadership transfer, or 0 if there is none. The leader accepts no proposals during a transfer. */
   leadTransferee = 0;
   /**
-   * At or above the index of the last membership change in the log. A leader proposes no other while it is above
-   * `log.applied`, so that at most one is under way (Raft thesis, 4.1).
+   * An upper bound on the index of the last membership change in the log. A leader proposes no other change while this
+   * is above `log.applied`, so that at most one is in progress (Raft thesis, 4.1).
    */
   pendingConfIndex = 0;
-  /** Payload of this leader's uncommitted entries. An estimate: it may be too small after a change of term. */
+  /**
+   * The payload bytes of this leader's uncommitted entries. It is an estimate that may be too low after a change of
+   * term.
+   */
   uncommittedBytes = 0;
 
   /**
-   * Ticks since the follower last heard from its leader, or since the candidate began. For a leader: since its last check
-   * of the quorum.
+   * The ticks since a follower last heard from its leader, since a candidate started campaigning, or since a leader
+   * last checked its quorum.
    */
   electionElapsed = 0;
-  /** Leader only. */
+  /** The ticks since the last heartbeat. Used only by a leader. */
   heartbeatElapsed = 0;
-  /** Drawn anew in every term and role, so that candidates rarely meet (Raft paper, 5.2). */
+  /** The election timeout, redrawn for every term and role so that candidates rarely collide (Raft paper, 5.2). */
   randomizedElectionTicks = 0;
-  /** Since the start. */
+  /** The number of ticks since the start. */
   private ticks = 0;
-  /** When a leader was heard last, and in which term. */
+  /** The tick at which a leader was last heard from, and its term. */
   private leaderHeardAt = 0;
   private leaderHeardIn = 0;
   private readonly patience: AdaptiveTimeout;
 
-  /** May be sent at once. */
+  /** The messages that may be sent immediately. */
   messages: PeerMessage[] = [];
   /**
-   * Votes and acknowledgements, this node's own to itself included: each vouches for state that has to be durable before
-   * the message is sent or counted.
+   * Votes and acknowledgements, including those from this node to itself. Each vouches for state that must be durable
+   * before the message is sent or counted.
    */
   messagesAfterAppend: PeerMessage[] = [];
   readStates: ReadState[] = [];
@@ -82,14 +88,14 @@ export class RaftCore {
     this.electionElapsed++;
   }
 
-  /** The leader of `term` speaks. */
+  /** Records a message from the leader of `term`. */
   onLeaderHeard(term: number): void {
     if (this.leaderHeardIn === term) this.patience.onHeardAfter(this.ticks - this.leaderHeardAt, this.ticks);
     this.leaderHeardIn = term;
     this.leaderHeardAt = this.ticks;
   }
 
-  /** How many times as long as usual this node waits for others, from 1 on. */
+  /** The factor, at least 1, by which this node currently stretches its timeouts. */
   get timeoutFactorNow(): number {
     return this.patience.limit(this.ticks) / this.config.electionTicks;
   }
@@ -102,7 +108,7 @@ export class RaftCore {
     return { term: this.term, vote: this.vote, commit: this.log.committed };
   }
 
-  /** Whether a leader was heard from so recently that nobody should be helped to depose it (Raft thesis, 4.2.3). */
+  /** Whether a leader was heard from so recently that this node must not help to depose it (Raft thesis, 4.2.3). */
   get inLeaderLease(): boolean {
     return this.config.checkQuorum && this.leader !== 0 && this.electionElapsed < this.config.electionTicks;
   }
@@ -127,7 +133,7 @@ export class RaftCore {
     this.send({ type: 'append-response', to, from, term, index, rejected: false, hintIndex: 0, hintTerm: 0 });
   }
 
-  /** The part of every change of role that is the same: a clean slate in `term`. */
+  /** Resets the state for `term`. This is the part common to every role change. */
   reset(term: number): void {
     if (this.term !== term) {
       this.term = term;
@@ -149,7 +155,7 @@ export class RaftCore {
     this.randomizedElectionTicks = electionTicks + prng.below(electionTicks);
   }
 
-  /** A leader whose term is not older than this node's is `leader` (0: not known yet). */
+  /** Becomes a follower of `leader` (0 if not known yet) in `term`, which is not older than this node's term. */
   becomeFollower(term: number, leader: number): void {
     this.reset(term);
     this.leader = leader;

@@ -1,6 +1,6 @@
 /**
- * Elections (Raft paper, 5.2 and 5.4.1; thesis, 9.6 for the pre-vote): who may campaign, who gets a vote, and what a won
- * election begins with.
+ * Implements elections (Raft paper, 5.2 and 5.4.1; thesis, 9.6 for the pre-vote): which nodes may campaign, which get a
+ * vote, and how a new leader starts.
  */
 import { assert } from '../base/assert.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
@@ -11,12 +11,12 @@ import { appendToOwnLog, broadcastAppend } from './replication.js';
 /** `pre-election` asks whether `election` could be won. `transfer` is an election that the old leader asked for. */
 export type CampaignKind = 'pre-election' | 'election' | 'transfer';
 
-/** Why a node does not campaign. */
+/** The reason why a node does not campaign. */
 export type CampaignRefusal =
   | 'already-leader'
-  /** No voter of the configuration, or a snapshot that may say otherwise is being written. */
+  /** The node is not a voter in the configuration, or a snapshot that may change that is being written. */
   | 'not-promotable'
-  /** It would campaign under a configuration that is no longer in force. */
+  /** The node would campaign under a configuration that is no longer in force. */
   | 'unapplied-conf-change';
 
 export function maybeCampaign(core: RaftCore, kind: CampaignKind): CampaignRefusal | undefined {
@@ -27,7 +27,7 @@ export function maybeCampaign(core: RaftCore, kind: CampaignKind): CampaignRefus
   return undefined;
 }
 
-/** Whether this node could lead the group. */
+/** Returns whether this node could become leader. */
 export function isPromotable(core: RaftCore): boolean {
   const progress = core.tracker.of(core.id);
   return progress !== undefined && !progress.isLearner && !core.log.unstable.snapshot;
@@ -54,7 +54,7 @@ function campaign(core: RaftCore, kind: CampaignKind): void {
   }
 }
 
-/** Term and vote stay as they are: a pre-vote binds nobody. */
+/** Becomes a pre-candidate. Term and vote are unchanged, because a pre-vote is not binding. */
 function becomePreCandidate(core: RaftCore): void {
   core.tracker.resetVotes();
   core.leader = 0;
@@ -84,7 +84,7 @@ function becomeLeader(core: RaftCore): void {
   broadcastAppend(core);
 }
 
-/** A request of this term; or, for a pre-vote, of a later one. */
+/** Handles a vote request of this term or, for a pre-vote, of a later term. */
 export function onVoteRequest(core: RaftCore, message: VoteRequest): void {
   const { type, from, term } = message;
   const isPreVote = type === 'pre-vote';
@@ -105,7 +105,10 @@ export function onVoteRequest(core: RaftCore, message: VoteRequest): void {
   }
 }
 
-/** A pre-vote with an old term comes from a node that is cut off behind us; our term brings it forward. */
+/**
+ * Rejects a pre-vote with an old term. It comes from a node that has fallen behind while partitioned, and the term in
+ * the reply brings it up to date.
+ */
 export function rejectStalePreVote(core: RaftCore, message: VoteRequest): void {
   core.send({ type: 'pre-vote-response', to: message.from, from: core.id, term: core.term, rejected: true });
 }

@@ -1,11 +1,11 @@
 /**
- * How much an entry counts against the limits. Two measures: what it takes on the wire and in memory
- * ({@link entryBytes}, never 0, so that a limit also bounds the number of entries), and what its proposer handed in
- * ({@link payloadBytes}, 0 for the entries that the core itself proposes, so that no limit can refuse them).
+ * Measures entries against the limits, in two ways. {@link entryBytes} is the size on the wire and in memory; it is
+ * never 0, so a limit also bounds the number of entries. {@link payloadBytes} is the size that the proposer submitted;
+ * it is 0 for the entries that the core itself proposes, so no limit can refuse them.
  */
 import type { Entry } from './types.js';
 
-/** Term, index, type and the frame around them, roughly. */
+/** The approximate size of the term, index, type and framing. */
 const ENTRY_OVERHEAD_BYTES = 24;
 
 export function entryBytes(entry: { readonly data: Uint8Array }): number {
@@ -24,7 +24,7 @@ export function payloadBytes(entries: readonly { readonly data: Uint8Array }[]):
   return total;
 }
 
-/** The longest head of `entries` within `maxBytes`, but at least one entry if there is any. */
+/** Returns the longest prefix of `entries` within `maxBytes`, but at least one entry if there is any. */
 export function limitEntries(entries: readonly Entry[], maxBytes: number): readonly Entry[] {
   let total = 0;
   for (const [i, entry] of entries.entries()) {

@@ -1,10 +1,10 @@
-/** The receiving side of replication (Raft paper, 5.3, and section 7 for snapshots). */
+/** Implements the receiving side of replication (Raft paper, 5.3, and section 7 for snapshots). */
 import type { RaftCore } from './core.js';
 import { switchToConfiguration } from './membership.js';
 import type { AppendMessage, HeartbeatMessage, Refusal, SnapshotMessage } from './messages.js';
 import type { Snapshot } from './types.js';
 
-/** A message of this term that only the term's leader sends. */
+/** Handles a message of this term that only the term's leader sends. */
 export function onLeaderMessage(
   core: RaftCore,
   message: AppendMessage | HeartbeatMessage | SnapshotMessage,
@@ -66,9 +66,9 @@ function onSnapshot(core: RaftCore, message: SnapshotMessage): Refusal | undefin
 }
 
 /**
- * Puts the snapshot in the place of the log, unless the log says the same or more. This node need not be a member in it:
- * it may have been added by one of the entries that follow. (etcd/raft ignores such a snapshot, and with it a new member
- * waits until the leader happens to take the next one.)
+ * Replaces the log with the snapshot, unless the log already covers it. This node need not be a member in the snapshot,
+ * since one of the following entries may have added it. (etcd/raft ignores such a snapshot, so that a new member waits
+ * until the leader happens to take the next one.)
  */
 function restore(core: RaftCore, snapshot: Snapshot): Refusal | undefined {
   const { index, term, confState } = snapshot.metadata;

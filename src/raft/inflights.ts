@@ -1,13 +1,13 @@
 /**
- * The `append` messages with entries that are under way to one follower: a window limited in messages and in payload
- * bytes. Acknowledging an index frees every message up to it, so a lost acknowledgement costs nothing.
+ * Tracks the `append` messages with entries that are in flight to one follower, as a window limited in messages and
+ * payload bytes. Acknowledging an index frees every message up to it, so a lost acknowledgement costs nothing.
  */
 import { assert } from '../base/assert.js';
 
 export class Inflights {
   private readonly maxMessages: number;
   private readonly maxBytes: number;
-  /** Last index and payload of each message, in the order of sending; those before `head` are freed. */
+  /** The last index and payload size of each message, in sending order. Those before `head` have been freed. */
   private window: { readonly lastIndex: number; readonly bytes: number }[] = [];
   private head = 0;
   private totalBytes = 0;
@@ -21,12 +21,15 @@ export class Inflights {
     return this.window.length - this.head;
   }
 
-  /** Bytes may overshoot by the one message that crossed the limit, so that a large entry can be sent at all. */
+  /**
+   * Whether the window is full. The bytes may overshoot by the one message that crossed the limit, so that a large
+   * entry can be sent at all.
+   */
   get full(): boolean {
     return this.count >= this.maxMessages || this.totalBytes >= this.maxBytes;
   }
 
-  /** A message that ends at `lastIndex` is sent. Only when not {@link full}. */
+  /** Records a sent message that ends at `lastIndex`. The window must not be {@link full}. */
   add(lastIndex: number, bytes: number): void {
     assert(!this.full, 'a message is sent only while the window is open');
     this.window.push({ lastIndex, bytes });

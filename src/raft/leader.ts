@@ -1,4 +1,4 @@
-/** What a leader does about proposals, answers, reads, silent peers and its own succession. */
+/** Implements the leader's handling of proposals, responses, reads, silent peers and leadership transfer. */
 import { assert } from '../base/assert.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { decodeConfChange } from './conf-change.js';
@@ -26,7 +26,7 @@ import {
   serveRead,
 } from './replication.js';
 
-/** One or more proposals, appended together or not at all. */
+/** Appends one or more proposals atomically. */
 export function proposeAsLeader(core: RaftCore, proposals: readonly Proposal[]): ProposalResult {
   if (!core.tracker.of(core.id)) return { type: 'dropped', reason: 'leader-removed' };
   if (core.leadTransferee !== 0) return { type: 'dropped', reason: 'transfer-in-progress' };
@@ -51,8 +51,8 @@ export function proposeAsLeader(core: RaftCore, proposals: readonly Proposal[]):
 }
 
 /**
- * Why a membership change cannot follow the configuration in force. With no earlier change pending that is the
- * configuration under which it will be applied.
+ * Returns the reason why a membership change cannot be applied to the current configuration, if any. With no earlier
+ * change pending, that is the configuration to which it will be applied.
  */
 function refuseConfChange(core: RaftCore, proposal: Proposal, pendingConfIndex: number): ConfChangeRefusal | undefined {
   if (core.config.disableConfChangeValidation) return undefined;
@@ -135,7 +135,7 @@ export function readAsLeader(core: RaftCore, read: PendingRead): Refusal | undef
   return undefined;
 }
 
-/** Hands over to `transferee` within one election timeout, or stays leader (Raft thesis, 3.10). */
+/** Transfers leadership to `transferee` within one election timeout, or else remains leader (Raft thesis, 3.10). */
 export function transferTo(core: RaftCore, transferee: number): Refusal | undefined {
   const progress = core.tracker.of(transferee);
   if (!progress || progress.isLearner) return 'unknown-peer';
@@ -166,7 +166,7 @@ export function tickLeader(core: RaftCore): void {
   }
 }
 
-/** A leader that a quorum has not answered for an election timeout may have been deposed already. */
+/** Steps down if no quorum has responded for an election timeout, since this leader may already have been deposed. */
 function checkQuorum(core: RaftCore): void {
   if (!core.tracker.quorumActive()) core.becomeFollower(core.term, 0);
   for (const [id, progress] of core.tracker.members()) {
@@ -174,12 +174,15 @@ function checkQuorum(core: RaftCore): void {
   }
 }
 
-/** A message to the peer may have been lost: no more sending ahead until it is known what has arrived. */
+/** Stops pipelining until the peer's position is known, because a message to it may have been lost. */
 export function onUnreachable(progress: Progress): void {
   if (progress.state === 'replicate') progress.becomeProbe();
 }
 
-/** The transfer of a snapshot has ended. Either way the next append waits for the peer to answer a heartbeat. */
+/**
+ * Handles the end of a snapshot transfer. Whether it succeeded or not, the next append waits for the peer to answer a
+ * heartbeat.
+ */
 export function onSnapshotSent(progress: Progress, succeeded: boolean): void {
   if (progress.state !== 'snapshot') return;
   if (!succeeded) progress.pendingSnapshot = 0;
@@ -187,7 +190,7 @@ export function onSnapshotSent(progress: Progress, succeeded: boolean): void {
   progress.appendPaused = true;
 }
 
-/** Leaves a joint configuration by itself once that is applied and nothing else is pending. */
+/** Leaves a joint configuration automatically once it is applied and no other change is pending. */
 export function maybeLeaveJoint(core: RaftCore): void {
   const due = core.tracker.conf.autoLeave && core.log.applied >= core.pendingConfIndex;
   if (due && core.role === 'leader') proposeAsLeader(core, [{ type: 'conf-change-v2', data: EMPTY_BYTES }]);

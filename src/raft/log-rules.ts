@@ -1,13 +1,11 @@
-/**
- * The rules of the stored log (log-store.ts), as checks shared by every implementation of it.
- */
+/** Implements the rules of the stored log (log-store.ts) as checks that all implementations share. */
 import { assert } from '../base/assert.js';
 import type { LogBatch, LogIdentity } from './log-store.js';
 import type { HardState, Snapshot } from './types.js';
 
-/** Where a stored log begins and ends. base.index <= snapshot index <= hardState.commit <= last.index. */
+/** The bounds of a stored log. Invariant: base.index <= snapshot index <= hardState.commit <= last.index. */
 export interface LogExtent {
-  /** The last entry that is gone; index 0, term 0 when none is. */
+  /** The last discarded entry, or index 0 and term 0 if there is none. */
   readonly base: { readonly index: number; readonly term: number };
   /** The last entry, or the base when there is none. */
   readonly last: { readonly index: number; readonly term: number };
@@ -15,7 +13,10 @@ export interface LogExtent {
   readonly snapshot: Snapshot;
 }
 
-/** What is wrong with a stored log, in words that follow "the log": undefined when nothing is. */
+/**
+ * Describes what is wrong with a stored log, as a phrase that follows "the log". Returns undefined if the log is
+ * consistent.
+ */
 export function describeBrokenExtent({ base, last, hardState, snapshot }: LogExtent): string | undefined {
   const { index, term } = snapshot.metadata;
   if (base.index > index) return `begins after entry ${base.index}, but its snapshot reaches only to ${index}`;
@@ -30,8 +31,8 @@ export function describeBrokenExtent({ base, last, hardState, snapshot }: LogExt
 }
 
 /**
- * The extent after `batch`.
- * @throws InvariantViolation when Raft could not have asked for it
+ * Returns the extent after `batch` is appended.
+ * @throws InvariantViolation if Raft could not have produced the batch.
  */
 export function extentAfter(extent: LogExtent, batch: LogBatch): LogExtent {
   const { base, last, commit, snapshot } = checkSnapshot(extent, batch);
@@ -71,8 +72,8 @@ function checkSnapshot(
 }
 
 /**
- * The extent after naming a snapshot that was cut here.
- * @param termAt the term of a stored entry or of the base
+ * Returns the extent after a locally taken snapshot is recorded.
+ * @param termAt Returns the term of a stored entry or of the base.
  */
 export function extentWithSnapshot(
   extent: LogExtent,
@@ -86,7 +87,7 @@ export function extentWithSnapshot(
   return { ...extent, hardState, snapshot };
 }
 
-/** The extent after the entries to `throughIndex` have been forgotten; the same when they were. */
+/** Returns the extent after the entries up to `throughIndex` are discarded. It is unchanged if they already were. */
 export function extentCompacted(
   extent: LogExtent,
   throughIndex: number,
@@ -100,14 +101,14 @@ export function extentCompacted(
 }
 
 /**
- * Whether the log may be bootstrapped: nobody has taken part in Raft with it. Its membership may have been set by a node
- * that ended before it could write down who it is, and may not be the right one any more.
+ * Returns whether the log may be bootstrapped, which means that no node has participated in Raft with it. Its
+ * membership may have been set by a process that exited before recording its identity, and may be out of date.
  */
 export function isFresh({ base, last, hardState }: LogExtent, identity: LogIdentity | undefined): boolean {
   return identity === undefined && base.index === 0 && last.index === 0 && hardState.term === 0;
 }
 
-/** @throws InvariantViolation when `wanted` changes what `stored` has set */
+/** @throws InvariantViolation if `wanted` changes a field that is set in `stored`. */
 export function assertSameIdentity(stored: LogIdentity | undefined, wanted: LogIdentity): void {
   if (stored === undefined) return;
   assert(stored.nodeId === wanted.nodeId, 'the node id of a log never changes');

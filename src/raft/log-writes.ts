@@ -1,4 +1,4 @@
-/** The contents of a Raft log and the writes to it as plain data, which can be sent to another thread. */
+/** Represents the contents of a Raft log and the writes to it as plain data, which can be sent to another thread. */
 import { assert, assertNever } from '../base/assert.js';
 import type { LogExtent } from './log-rules.js';
 import type { LogBatch, LogIdentity, RaftLog } from './log-store.js';

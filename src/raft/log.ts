@@ -1,8 +1,8 @@
 /**
- * The Raft log as the protocol sees it: the stored part and the unstable part as one (Raft paper, 5.3).
+ * Presents the stored and the unstable part of the Raft log to the protocol as one log (Raft paper, 5.3).
  *
- * applied <= applying <= committed <= lastIndex(). What is committed never changes; nothing at or below `committed` is
- * ever truncated.
+ * Invariants: applied <= applying <= committed <= lastIndex(). Committed entries never change, so nothing at or below
+ * `committed` is ever truncated.
  */
 import { assert } from '../base/assert.js';
 import { limitEntries, totalEntryBytes } from './entry-size.js';
@@ -17,16 +17,16 @@ export interface EntryId {
 export class RaftLog {
   private readonly storage: RaftStorage;
   readonly unstable: Unstable;
-  /** Largest index known to be on the disks of a quorum. */
+  /** The largest index known to be durable on a quorum. */
   committed: number;
-  /** Largest index handed out to be applied. */
+  /** The largest index handed out to be applied. */
   applying: number;
-  /** Largest index known to be applied. */
+  /** The largest index known to be applied. */
   applied: number;
   private readonly maxApplyingBytes: number;
-  /** Bytes handed out and not yet reported as applied. */
+  /** The bytes handed out and not yet reported as applied. */
   private applyingBytes = 0;
-  /** No more is handed out until some of it has been applied. */
+  /** While set, no more entries are handed out until some have been applied. */
   private applyingPaused = false;
 
   constructor(storage: RaftStorage, maxApplyingBytes: number) {
@@ -53,7 +53,7 @@ export class RaftLog {
     return { term, index };
   }
 
-  /** Known for firstIndex()-1 .. lastIndex(). */
+  /** Returns the term of an entry. It is known for firstIndex()-1 .. lastIndex(). */
   term(index: number): number | LogGap {
     const unstable = this.unstable.term(index);
     if (unstable !== undefined) return unstable;
@@ -72,7 +72,7 @@ export class RaftLog {
     return candidate.term > last.term || (candidate.term === last.term && candidate.index >= last.index);
   }
 
-  /** Entries from `low` on within `maxBytes`, at least one if there is any. */
+  /** Returns the entries from `low` on within `maxBytes`, but at least one if there is any. */
   entriesFrom(low: number, maxBytes: number): readonly Entry[] | LogGap {
     return low > this.lastIndex() ? [] : this.slice(low, this.lastIndex() + 1, maxBytes);
   }
@@ -93,12 +93,18 @@ export class RaftLog {
     return totalEntryBytes(rest) > left ? stored : [...stored, ...rest];
   }
 
-  /** The first of `entries`, contiguous, that this log does not have: new, or in conflict with what is here. */
+  /**
+   * Returns the first of the contiguous `entries` that this log does not have, because it is new or conflicts with a
+   * local entry.
+   */
   firstDifference(entries: readonly Entry[]): Entry | undefined {
     return entries.find((entry) => !this.matches(entry));
   }
 
-  /** Whether another log, with these entries, differs from what is committed here. What is compacted is not compared. */
+  /**
+   * Returns whether these entries of another log conflict with the locally committed ones. Compacted entries are not
+   * compared.
+   */
   contradictsCommitted(entries: readonly EntryId[]): boolean {
     return entries.some(({ index, term }) => {
       const ours = index <= this.committed ? this.term(index) : term;
@@ -114,8 +120,9 @@ export class RaftLog {
   }
 
   /**
-   * The largest index up to `index` at which this log may match another one that has `term` at `index`: the last one
-   * here whose term is not above it. Both sides of a rejected append use it to skip a whole term at a time.
+   * Returns the largest index up to `index` at which this log may match another log that has `term` at `index`, which
+   * is the last local entry whose term is not above `term`. Both sides of a rejected append use it to skip a whole term
+   * at a time.
    */
   findConflictByTerm(index: number, term: number): EntryId {
     for (let guess = index; guess > 0; guess--) {
@@ -126,7 +133,7 @@ export class RaftLog {
     return { index: 0, term: 0 };
   }
 
-  /** Never goes back. */
+  /** Advances the commit index, which never decreases. */
   commitTo(index: number): void {
     if (index <= this.committed) return;
     assert(index <= this.lastIndex(), 'only entries of the log are committed');
@@ -143,7 +150,10 @@ export class RaftLog {
     return this.applying < this.maxAppliable(allowUnstable);
   }
 
-  /** Committed entries to apply next. `allowUnstable`: also such as are not durable here yet. */
+  /**
+   * Returns the next committed entries to apply. With `allowUnstable`, these include entries that are not yet durable
+   * locally.
+   */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return [];
     const budget = this.maxApplyingBytes - this.applyingBytes;
@@ -152,7 +162,7 @@ export class RaftLog {
     return entries;
   }
 
-  /** `entries`, as nextCommitted gave them, have been handed out. */
+  /** Records that `entries`, as returned by nextCommitted, have been handed out. */
   acceptApplying(entries: readonly Entry[], allowUnstable: boolean): void {
     const last = entries.at(-1);
     if (!last) return;
@@ -171,8 +181,8 @@ export class RaftLog {
   }
 
   /**
-   * Whether a committed membership change waits to be applied. What has been compacted is part of a snapshot of the state after it, so
-   * it has been applied, even where `appliedTo` has not been told yet.
+   * Returns whether a committed membership change is waiting to be applied. Compacted entries are covered by a snapshot
+   * and so have been applied, even if `appliedTo` has not been called yet.
    */
   hasUnappliedConfChange(): boolean {
     let low = Math.max(this.applied + 1, this.firstIndex());

@@ -1,6 +1,6 @@
 /**
- * What a change of the configuration in force does to a node beyond the configuration itself (Raft thesis, 4). A
- * configuration is put in force when its entry, or the snapshot that contains it, is applied.
+ * Handles the effects of a configuration change on a node beyond the configuration itself (Raft thesis, 4). A
+ * configuration takes effect when its entry, or the snapshot that contains it, is applied.
  */
 import { assert } from '../base/assert.js';
 import { decodeConfChange } from './conf-change.js';
@@ -10,9 +10,9 @@ import { answerConfirmedReads, broadcastAppend, maybeCommit, maybeSendAppend } f
 import type { ConfState, Entry } from './types.js';
 
 /**
- * A committed entry of a conf-change type is applied. Its leader has checked it under the same configuration; one that
- * does not fit all the same (validation was off, or the leader is broken) changes nothing, on every node alike. Nor does one
- * that is contained in a snapshot which has overtaken it.
+ * Applies a committed entry of a conf-change type. Its leader validated it against the same configuration. A change
+ * that still does not fit (validation was off, or the leader is faulty) is ignored identically on every node. So is a
+ * change that a newer snapshot already contains.
  */
 export function applyConfChange(core: RaftCore, entry: Entry): ConfState {
   const { conf } = core.tracker;
@@ -24,7 +24,7 @@ export function applyConfChange(core: RaftCore, entry: Entry): ConfState {
   return core.tracker.conf;
 }
 
-/** `conf` is the configuration after applying entry `index`. */
+/** Switches to `conf`, the configuration after applying entry `index`. */
 export function switchToConfiguration(core: RaftCore, conf: ConfState, index: number): void {
   core.confIndex = index;
   core.tracker.switchTo(conf, core.log.lastIndex());

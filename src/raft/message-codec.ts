@@ -1,10 +1,11 @@
 /**
- * Raft messages as bytes for the wire. Hand-written: entries are most of what nodes send each other.
+ * Encodes Raft messages for the wire. The codec is hand-written because entries make up most of the traffic between
+ * nodes.
  *
- *   message := kind(1 byte) to from term fields        (numbers are varints, byte strings have their length before them)
+ *   message := kind(1 byte) to from term fields        (numbers are varints, byte strings are length-prefixed)
  *
- * A new form takes a new kind, written from a new cluster version on (cluster/cluster-version.ts). What comes out of `decode`
- * is well-formed, but not believed: the core checks it (message-guard.ts).
+ * A new format gets a new kind, which is written only from a new cluster version on (cluster/cluster-version.ts).
+ * Decoded messages are well-formed but not trusted: the core validates them (message-guard.ts).
  */
 import { assertNever } from '../base/assert.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
@@ -12,7 +13,7 @@ import { ByteWriter } from '../base/byte-writer.js';
 import type { PeerMessage, Proposal } from './messages.js';
 import type { ConfState, Entry, EntryType, Snapshot } from './types.js';
 
-/** Position is the number on the wire. */
+/** The message kinds. The array index is the number on the wire. */
 const KINDS = [
   'append',
   'append-response',
@@ -32,14 +33,17 @@ const KINDS = [
 
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change', 'conf-change-v2'];
 
-/** Bytes that belong to the caller; the message's buffers are copied. */
+/** Encodes a message into bytes that the caller owns. The message's buffers are copied. */
 export function encodePeerMessage(message: PeerMessage): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter(message.type === 'append' ? 64 + appendBytes(message.entries) : 64);
   writePeerMessage(writer, message);
   return writer.finishView();
 }
 
-/** Throws MalformedBytes. Entries and snapshots in the message are views of `bytes`, which must not change any more. */
+/**
+ * Decodes a message. Its entries and snapshots are views of `bytes`, which must not change afterwards.
+ * @throws MalformedBytes
+ */
 export function decodePeerMessage(bytes: Uint8Array): PeerMessage {
   const reader = new ByteReader(bytes);
   const message = readPeerMessage(reader);
@@ -51,7 +55,7 @@ function appendBytes(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + entry.data.length + 24, 0);
 }
 
-/** A message says itself where it ends, so that several may follow one another. */
+/** Writes a message. Messages are self-delimiting, so several may be concatenated. */
 export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void {
   writer.uint8(KINDS.indexOf(message.type)).varint(message.to).varint(message.from).varint(message.term);
   switch (message.type) {
@@ -106,7 +110,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
   }
 }
 
-/** As `decodePeerMessage`, of the next one. */
+/** Reads the next message, like `decodePeerMessage`. */
 export function readPeerMessage(reader: ByteReader): PeerMessage {
   const type = KINDS[reader.uint8()];
   if (type === undefined) throw new MalformedBytes('Raft message of unknown kind');

@@ -1,7 +1,7 @@
 /**
- * What a message has to look like before the protocol takes notice of it. The transport has checked types; here is what
- * only Raft knows. Behind this guard the core may rely on these rules, so that no peer, however confused, can reach one
- * of its assertions.
+ * Validates a message before the protocol processes it. The transport has checked the types; this module checks the
+ * Raft-specific rules. The core may rely on these rules, so that no peer, however faulty, can trigger one of its
+ * assertions.
  */
 import { assertNever } from '../base/assert.js';
 import { decodeConfChange } from './conf-change.js';
@@ -9,10 +9,10 @@ import { isValidConfiguration } from './configuration.js';
 import type { AppendMessage, PeerMessage, Proposal, Refusal } from './messages.js';
 import type { SnapshotMetadata } from './types.js';
 
-/** Far beyond any real term or index, and with room to count on from. */
+/** A bound far above any real term or index, which leaves headroom for further increments. */
 const MAX_COUNT = 2 ** 52;
 
-/** Why node `self` does not even look into `message`, or undefined when it may. */
+/** Returns the reason why node `self` must not process `message`, or undefined if it may. */
 export function refuseMessage(message: PeerMessage, self: number): Refusal | undefined {
   if (message.to !== self) return 'misdirected';
   if (message.from === self) return 'from-self';
@@ -57,7 +57,10 @@ function isCount(value: number): boolean {
   return Number.isInteger(value) && value >= 0 && value <= MAX_COUNT;
 }
 
-/** Entries continue the previous one, and terms never fall along a log nor exceed the leader's. */
+/**
+ * Checks that the entries are contiguous with the previous entry, and that their terms neither decrease nor exceed the
+ * leader's.
+ */
 function isWellFormedAppend(message: AppendMessage): boolean {
   const { prevIndex, prevTerm, entries, commit, term } = message;
   if (!isCount(prevIndex) || !isCount(prevTerm) || !isCount(commit)) return false;
@@ -76,7 +79,7 @@ function isWellFormedSnapshot(metadata: SnapshotMetadata, leaderTerm: number): b
   return confState.voters.length > 0 && isValidConfiguration(confState);
 }
 
-/** A membership change has to be one that every node can read when it is applied. */
+/** Checks that a membership change is decodable, since every node must read it when it is applied. */
 function isWellFormedProposal(proposal: Proposal): boolean {
   return proposal.type === 'normal' || decodeConfChange(proposal.data) !== undefined;
 }

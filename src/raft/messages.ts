@@ -1,58 +1,63 @@
 /**
- * What Raft nodes say to each other, and what the core says to its own storage threads.
+ * Defines the messages between Raft nodes, and between the core and its own storage threads.
  *
- * Every peer message carries `term`: the sender's, except that a vote request and its grant carry the term that is
- * campaigned for, and that forwarded requests (`propose`, `read-index`) carry 0 because they belong to no term.
- * A {@link PeerMessage} is all that may come from the network. Local messages have types of their own, so no transport
- * can produce one by accident.
+ * Every peer message carries `term`, normally the sender's. A vote request and its grant carry the term being
+ * campaigned for, and forwarded requests (`propose`, `read-index`) carry 0 because they belong to no term. Only a
+ * {@link PeerMessage} may come from the network. Local messages have separate types, so no transport can produce one by
+ * accident.
  */
 import type { ConfChangeProblem } from './configuration.js';
 import type { Entry, EntryType, HardState, Snapshot } from './types.js';
 
 interface Envelope {
-  /** Raft id of the receiver. */
+  /** The Raft id of the receiver. */
   readonly to: number;
-  /** Raft id of the sender. */
+  /** The Raft id of the sender. */
   readonly from: number;
   readonly term: number;
 }
 
-/** Leader to follower: append `entries` after (prevIndex, prevTerm). Empty: a probe, or news of the commit index. */
+/**
+ * Asks a follower to append `entries` after (prevIndex, prevTerm). Without entries it is a probe or a commit index
+ * update.
+ */
 export interface AppendMessage extends Envelope {
   readonly type: 'append';
   readonly prevIndex: number;
   readonly prevTerm: number;
-  /** Contiguous from prevIndex + 1. */
+  /** The entries, contiguous from prevIndex + 1. */
   readonly entries: readonly Entry[];
   readonly commit: number;
 }
 
-/** The answer to `append` and `snapshot`. Also sent, with index 0, to tell a deposed leader of a newer term. */
+/**
+ * The response to `append` and `snapshot`. It is also sent, with index 0, to inform a deposed leader of a newer term.
+ */
 export interface AppendResponse extends Envelope {
   readonly type: 'append-response';
-  /** Accepted: the log matches the leader's up to here. Rejected: the prevIndex that did not match. */
+  /** If accepted, the index up to which the log matches the leader's. If rejected, the prevIndex that did not match. */
   readonly index: number;
   readonly rejected: boolean;
-  /** Rejected: the largest index at which the logs may match, and the term there (0 if not known). Else 0. */
+  /** If rejected, the largest index at which the logs may match, and the term there (0 if unknown). Otherwise 0. */
   readonly hintIndex: number;
   readonly hintTerm: number;
 }
 
 export interface HeartbeatMessage extends Envelope {
   readonly type: 'heartbeat';
-  /** min(what this follower is known to have, the commit index). */
+  /** The minimum of the follower's known match index and the commit index. */
   readonly commit: number;
-  /** The newest read that an answer confirms, 0 if none waits. See read-index.ts. */
+  /** The counter of the newest read that a response confirms, or 0 if no read is waiting. See read-index.ts. */
   readonly readCounter: number;
 }
 
 export interface HeartbeatResponse extends Envelope {
   readonly type: 'heartbeat-response';
-  /** Copied from the heartbeat. */
+  /** The counter copied from the heartbeat. */
   readonly readCounter: number;
 }
 
-/** The receiver is too far behind the leader's log. The state itself travels outside the core. */
+/** Sent to a follower that is too far behind the leader's log. The state itself travels outside the core. */
 export interface SnapshotMessage extends Envelope {
   readonly type: 'snapshot';
   readonly snapshot: Snapshot;
@@ -61,16 +66,16 @@ export interface SnapshotMessage extends Envelope {
 interface VoteRequestFields extends Envelope {
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader itself asked for this election, so nobody's lease on that leader stands in its way. */
+  /** Whether the leader itself requested this election, in which case the voters ignore their leader lease. */
   readonly transfer: boolean;
 }
 
-/** Wants a vote in `term`. */
+/** Requests a vote in `term`. */
 export interface VoteMessage extends VoteRequestFields {
   readonly type: 'vote';
 }
 
-/** Asks whether the receiver would vote for the sender in `term`; binds nobody. */
+/** Asks whether the receiver would vote for the sender in `term`. It is not binding. */
 export interface PreVoteMessage extends VoteRequestFields {
   readonly type: 'pre-vote';
 }
@@ -91,10 +96,10 @@ export interface PreVoteResponseMessage extends VoteResponseFields {
 
 export type VoteResponse = VoteResponseMessage | PreVoteResponseMessage;
 
-/** What a proposer hands in; the leader gives it a term and an index. */
+/** A proposed entry, to which the leader assigns a term and an index. */
 export interface Proposal {
   readonly type: EntryType;
-  /** Handed over: not written to again by anybody. */
+  /** The payload. It is handed over and must never be modified again. */
   readonly data: Uint8Array;
 }
 
@@ -107,7 +112,7 @@ export interface ProposeMessage extends Envelope {
 /** A follower asks its leader for an index at which it may read. */
 export interface ReadIndexMessage extends Envelope {
   readonly type: 'read-index';
-  /** The caller's name for the read; opaque to the core, returned as it is. */
+  /** The caller's identifier for the read. It is opaque to the core and returned unchanged. */
   readonly context: Uint8Array;
 }
 
@@ -117,13 +122,13 @@ export interface ReadIndexResponse extends Envelope {
   readonly context: Uint8Array;
 }
 
-/** A follower passes on a wish that `transferee` should lead. */
+/** A follower forwards a request to transfer leadership to `transferee`. */
 export interface TransferLeaderMessage extends Envelope {
   readonly type: 'transfer-leader';
   readonly transferee: number;
 }
 
-/** The leader tells its chosen successor to campaign at once. */
+/** The leader tells its chosen successor to campaign immediately. */
 export interface TimeoutNowMessage extends Envelope {
   readonly type: 'timeout-now';
 }
@@ -143,9 +148,9 @@ export type PeerMessage =
   | TimeoutNowMessage;
 
 /**
- * Asynchronous storage writes: work for the append thread. The parts that are there are made durable together; only
- * then `responses` are delivered, in order, each to its `to` (this node's own through `RawNode.stored`). Requests to the
- * append thread are carried out in the order in which they were given.
+ * Work for the append thread, with asynchronous storage writes. The parts that are present are made durable together.
+ * Only then are the `responses` delivered, in order, each to its `to` (those for this node through `RawNode.stored`).
+ * The append thread executes requests in the order in which they were issued.
  */
 export interface StorageAppend {
   readonly type: 'storage-append';
@@ -155,18 +160,24 @@ export interface StorageAppend {
   readonly responses: readonly (PeerMessage | StorageAppendResponse)[];
 }
 
-/** Everything up to (index, term) is durable, as far as the core had handed it out in `term`. */
+/** Reports that everything up to (index, term) is durable, as far as the core had handed it out in `term`. */
 export interface StorageAppendResponse {
   readonly type: 'storage-append-response';
   readonly to: number;
-  /** Term in which the write was asked for. The entries are not taken for stable in another one (raw-node.ts). */
+  /**
+   * The term in which the write was requested. In any other term the entries are not marked stable
+   * (storage-progress.ts).
+   */
   readonly term: number;
-  /** Last entry of the log when the write was asked for, undefined when the log had nothing unstable. */
+  /** The last entry of the log when the write was requested, or undefined if the log had no unstable entries. */
   readonly last: { readonly index: number; readonly term: number } | undefined;
   readonly snapshot: Snapshot | undefined;
 }
 
-/** Asynchronous storage writes: committed entries for the apply thread. Not to be made durable before the response. */
+/**
+ * Committed entries for the apply thread, with asynchronous storage writes. Their effects need not be durable before
+ * the response.
+ */
 export interface StorageApply {
   readonly type: 'storage-apply';
   readonly entries: readonly Entry[];
@@ -182,40 +193,40 @@ export interface StorageApplyResponse {
 export type StorageResponse = StorageAppendResponse | StorageApplyResponse;
 
 /**
- * Why a message had no effect. None of them harms the node; a shell counts them. Stale and duplicate messages are part
- * of a healthy life; `malformed` means that a peer is broken, `beyond-log` and `contradicts-commit` that somebody
- * has lost his log.
+ * The reason why a message had no effect. None of these harms the node, and a shell counts them. Stale and duplicate
+ * messages are normal. `malformed` means that a peer is faulty, and `beyond-log` and `contradicts-commit` mean that a
+ * node has lost its log.
  */
 export type Refusal =
-  /** Addressed to another raft id. */
+  /** The message is addressed to another raft id. */
   | 'misdirected'
-  /** Claims to come from this node. */
+  /** The message claims to come from this node. */
   | 'from-self'
-  /** Breaks the rules of its own type; see message-guard.ts. */
+  /** The message violates the rules of its type; see message-guard.ts. */
   | 'malformed'
-  /** From an earlier term. */
+  /** The message is from an earlier term. */
   | 'stale-term'
-  /** A vote request while a leader is heard from (check quorum). */
+  /** A vote request arrived while this node is hearing from a leader (check quorum). */
   | 'leader-lease'
   /** The sender is not in the configuration. */
   | 'unknown-peer'
-  /** This role has no use for this type of message. */
+  /** The node's current role does not handle this message type. */
   | 'wrong-role'
-  /** Told to campaign, but it could not lead; see CampaignRefusal. */
+  /** The node was told to campaign but could not become leader; see CampaignRefusal. */
   | 'cannot-campaign'
-  /** A message that only the leader of the term may send, from somebody else. */
+  /** A message that only the leader of the term may send came from another node. */
   | 'not-from-leader'
-  /** Speaks of entries that this node does not have, or of a read that it did not ask about. */
+  /** The message refers to entries that this node does not have, or to a read that it did not request. */
   | 'beyond-log'
-  /** From a leader that lacks entries which are committed here. */
+  /** The message is from a leader that lacks entries committed on this node. */
   | 'contradicts-commit'
-  /** Not newer than what is committed here. */
+  /** The snapshot is not newer than this node's commit index. */
   | 'obsolete-snapshot'
-  /** Too many reads wait. */
+  /** Too many reads are waiting. */
   | 'too-many-reads'
   | DropReason;
 
-/** Why a proposal was definitely not appended. */
+/** The reason why a proposal was definitely not appended. */
 export type DropReason =
   | 'no-leader'
   /** This leader has been removed from the configuration. */
@@ -224,16 +235,19 @@ export type DropReason =
   | 'uncommitted-limit'
   | 'forwarding-disabled';
 
-/** What became of a proposal here. Only its committed entry says whether it was accepted in the end. */
+/** The local result of a proposal. Only its committed entry shows whether it was finally accepted. */
 export type ProposalResult =
-  /** In this leader's log, not committed yet. Another entry at `index`, of another term, means that it is lost. */
+  /**
+   * The entry is in this leader's log but not yet committed. An entry of another term at `index` means that it was
+   * lost.
+   */
   | { readonly type: 'appended'; readonly term: number; readonly index: number }
-  /** To the leader, which may drop it without a word. */
+  /** The proposal was forwarded to the leader, which may drop it silently. */
   | { readonly type: 'forwarded'; readonly leader: number }
   | { readonly type: 'dropped'; readonly reason: DropReason }
-  /** The membership change does not fit the present configuration; an empty entry took its place. */
+  /** The membership change does not fit the current configuration and was replaced by an empty entry. */
   | { readonly type: 'conf-change-refused'; readonly reason: ConfChangeRefusal };
 
 export type ConfChangeRefusal =
-  /** An earlier membership change may not be applied yet. */
+  /** An earlier membership change may not have been applied yet. */
   'earlier-change-pending' | ConfChangeProblem;

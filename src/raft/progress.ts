@@ -1,9 +1,10 @@
 /**
- * What a leader knows about one peer's log, and with it what it may send there next.
+ * Tracks what a leader knows about one peer's log, which determines what it may send next.
  *
- * - `probe`: where the logs match is not known; one message, then wait for the answer or for a heartbeat's.
- * - `replicate`: they match; messages are sent ahead of their answers, within the window of Inflights.
- * - `snapshot`: the peer needs entries that the leader has compacted; nothing is sent until the snapshot has arrived.
+ * - `probe`: the match point is unknown. The leader sends one message, and waits for its response or for a heartbeat
+ *   response.
+ * - `replicate`: the logs match. Messages are pipelined within the window of Inflights.
+ * - `snapshot`: the peer needs entries that the leader has compacted. Nothing is sent until the snapshot has arrived.
  */
 import { Inflights } from './inflights.js';
 
@@ -16,17 +17,20 @@ export interface ProgressLimits {
 
 export class Progress {
   state: ProgressState = 'probe';
-  /** Largest index up to which the peer's durable log is known to be the leader's. match < next. */
+  /** The largest index up to which the peer's durable log is known to match the leader's. Invariant: match < next. */
   match: number;
-  /** Next index to send. Entries between match and next are under way. */
+  /** The next index to send. Entries between `match` and `next` are in flight. */
   next: number;
-  /** The commit index sent last. Goes back where messages may have been lost. While `snapshot`: pendingSnapshot. */
+  /**
+   * The last commit index sent. It is lowered when messages may have been lost. In state `snapshot` it equals
+   * pendingSnapshot.
+   */
   sentCommit = 0;
-  /** State `snapshot`: the index of the snapshot that was sent; else 0. */
+  /** In state `snapshot`, the index of the snapshot that was sent. Otherwise 0. */
   pendingSnapshot = 0;
-  /** Heard from since the last check of the quorum. Always true for the leader itself. */
+  /** Whether the peer was heard from since the last quorum check. Always true for the leader itself. */
   recentActive: boolean;
-  /** One message is out and no other goes until an answer, or a heartbeat's, arrives. */
+  /** Whether a message is outstanding, so that no other is sent until its response or a heartbeat response arrives. */
   appendPaused = false;
   isLearner: boolean;
   readonly inflights: Inflights;
@@ -96,7 +100,7 @@ export class Progress {
     return commit > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /** The peer has acknowledged `index`. False when that is old news. */
+  /** Records that the peer has acknowledged `index`. Returns false if the acknowledgement is stale. */
   maybeUpdate(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -106,8 +110,8 @@ export class Progress {
   }
 
   /**
-   * The peer has refused an append after `rejected`, and its log may match at `hint`. False when the refusal is of an
-   * older message, which a reordering network can bring back at any time.
+   * Records that the peer has rejected an append after index `rejected`, and that its log may match at `hint`. Returns
+   * false if the rejection is for an older message, which a reordering network can deliver at any time.
    */
   maybeDecrease(rejected: number, hint: number): boolean {
     if (this.state === 'replicate') {

@@ -1,12 +1,12 @@
 /**
- * Majorities, and pairs of them while a joint configuration is in force (Raft thesis, 4.3: both must agree). A quorum is
- * given as one or two lists of voter ids; the second is empty when the configuration is not joint.
+ * Computes majorities, and pairs of them under a joint configuration (Raft thesis, 4.3: both must agree). A quorum is
+ * given as two lists of voter ids, the second of which is empty unless the configuration is joint.
  *
- * An empty majority agrees to everything. It never stands alone in a group that is up; as the absent half of a joint
- * quorum it has to give way to the other half.
+ * An empty majority agrees to everything. It never stands alone in a running group, and as the absent half of a joint
+ * quorum it must defer to the other half.
  */
 
-/** The voters of a configuration: those coming in and, in a joint configuration, those going out. */
+/** The voters of a configuration: the incoming ones and, in a joint configuration, the outgoing ones. */
 export interface Quorum {
   readonly voters: readonly number[];
   readonly votersOutgoing: readonly number[];
@@ -14,7 +14,10 @@ export interface Quorum {
 
 export type VoteResult = 'pending' | 'lost' | 'won';
 
-/** The largest index that a majority has acknowledged, Infinity for no voters. `acknowledged` is 0 when not known. */
+/**
+ * Returns the largest index that a majority has acknowledged, or Infinity without voters. `acknowledged` returns 0 if
+ * unknown.
+ */
 export function majorityIndex(voters: readonly number[], acknowledged: (id: number) => number): number {
   if (voters.length === 0) return Infinity;
   const ascending = voters.map(acknowledged).sort((a, b) => a - b);
@@ -27,7 +30,7 @@ export function quorumIndex(quorum: Quorum, acknowledged: (id: number) => number
   return Math.min(majorityIndex(quorum.voters, acknowledged), majorityIndex(quorum.votersOutgoing, acknowledged));
 }
 
-/** The state of an election among `voters`. `vote` is undefined while the voter has not answered. */
+/** Returns the state of an election among `voters`. `vote` returns undefined for a voter that has not responded. */
 export function majorityVote(voters: readonly number[], vote: (id: number) => boolean | undefined): VoteResult {
   if (voters.length === 0) return 'won';
   let granted = 0;
@@ -42,7 +45,7 @@ export function majorityVote(voters: readonly number[], vote: (id: number) => bo
   return granted + missing >= majority ? 'pending' : 'lost';
 }
 
-/** Won if both majorities are, lost as soon as one of them is. */
+/** Returns the state of a joint election: won if both majorities are won, and lost as soon as either is lost. */
 export function quorumVote(quorum: Quorum, vote: (id: number) => boolean | undefined): VoteResult {
   const incoming = majorityVote(quorum.voters, vote);
   const outgoing = majorityVote(quorum.votersOutgoing, vote);

@@ -1,6 +1,6 @@
 /**
- * Brings each message to its place: first its term (Raft paper, 5.1: a newer one deposes whoever leads here, an older
- * one is not heard), then its type.
+ * Dispatches each message, first by its term and then by its type. A newer term makes this node step down, and a
+ * message with an older term is ignored (Raft paper, 5.1).
  */
 import { assertNever } from '../base/assert.js';
 import type { RaftCore } from './core.js';
@@ -117,7 +117,7 @@ function onTimeoutNow(core: RaftCore, from: number): Refusal | undefined {
   return maybeCampaign(core, 'transfer') && 'cannot-campaign';
 }
 
-/** A proposal made on this node. */
+/** Handles a local proposal. */
 export function propose(core: RaftCore, proposals: readonly Proposal[]): ProposalResult {
   if (core.role === 'leader') return proposeAsLeader(core, proposals);
   if (core.leader === 0) return { type: 'dropped', reason: 'no-leader' };
@@ -126,7 +126,7 @@ export function propose(core: RaftCore, proposals: readonly Proposal[]): Proposa
   return { type: 'forwarded', leader: core.leader };
 }
 
-/** A read wanted on this node. */
+/** Handles a local read request. */
 export function readIndex(core: RaftCore, read: PendingRead): Refusal | undefined {
   if (core.role === 'leader') return readAsLeader(core, read);
   if (core.leader === 0) return 'no-leader';
@@ -141,13 +141,13 @@ export function transferLeader(core: RaftCore, transferee: number): Refusal | un
   return undefined;
 }
 
-/** A follower stops trusting its leader, to be free to vote before it has missed heartbeats. */
+/** Makes a follower forget its leader, so that it can vote without first waiting for missed heartbeats. */
 export function forgetLeader(core: RaftCore): void {
   // A leader that serves reads by its lease relies on its followers to keep to it.
   if (core.role === 'follower' && core.config.readOnlyMode === 'safe') core.leader = 0;
 }
 
-/** On which of the next ticks, counted from 1, the first thing happens that is not counting. */
+/** Returns the number of the first upcoming tick, counted from 1, that does more than advance counters. */
 export function ticksUntilDue(core: RaftCore): number {
   const { role, config, electionElapsed, heartbeatElapsed, timeoutFactorNow, randomizedElectionTicks } = core;
   if (role !== 'leader') {

@@ -1,7 +1,7 @@
 /**
- * One Raft node: the way into and out of the core. Messages, ticks and wishes go in through the methods; everything that
- * has to be persisted, sent, applied or answered comes out of `ready()`. It opens no socket, reads no clock and starts
- * nothing; one thread at a time may use it. The shape is that of etcd/raft's RawNode.
+ * The public interface of one Raft node's core. Messages, ticks and requests go in through the methods, and everything
+ * to persist, send, apply or answer comes out of `ready()`. It opens no socket, reads no clock and starts no tasks, and
+ * only one thread at a time may use it. Its shape is that of etcd/raft's RawNode.
  *
  *     node.tick() / node.step(message) / node.propose(data)
  *     while (node.hasReady()) { const ready = node.ready(); ...carry it out (see Ready)...; node.advance(); }
@@ -26,16 +26,19 @@ import { onStored } from './storage-progress.js';
 import type { ConfState, Entry } from './types.js';
 
 export class RawNode {
-  /** For invariant checks of tests and of the simulator; shells use the methods. */
+  /** The core, exposed for the invariant checks of tests and the simulator. Shells use the methods. */
   readonly core: RaftCore;
-  /** Soft and hard state as the shell knows them. */
+  /** The soft and hard state last handed to the shell. */
   private handedOut: HandedOut;
-  /** What `advance` has to bring back to the core: the node's own votes and acknowledgements, and storage progress. */
+  /**
+   * The messages that `advance` feeds back into the core: the node's own votes and acknowledgements, and storage
+   * progress.
+   */
   private stepsOnAdvance: readonly (PeerMessage | StorageResponse)[] | undefined;
 
   /**
-   * Starts, or restarts, from what `config.storage` holds. A new group is bootstrapped by a storage that holds a snapshot
-   * with its first members.
+   * Starts or restarts from the contents of `config.storage`. A new group is bootstrapped from a storage that holds a
+   * snapshot with its founding members.
    */
   constructor(config: RaftConfig) {
     const resolved = resolveConfig(config);
@@ -55,17 +58,20 @@ export class RawNode {
     this.handedOut = { softState: core.softState, hardState: core.hardState };
   }
 
-  /** One unit of time has passed. Heartbeats and election timeouts are counted in it. */
+  /** Advances time by one tick, the unit of heartbeat intervals and election timeouts. */
   tick(): void {
     tick(this.core);
   }
 
-  /** Ticks before that one do nothing but count; 1 is the next. A message may change it. */
+  /**
+   * The number of the first tick that does more than advance counters, where 1 is the next tick. A message may change
+   * it.
+   */
   get ticksUntilDue(): number {
     return ticksUntilDue(this.core);
   }
 
-  /** A message has come from the network. Gives the reason when it had no effect, which harms nobody. */
+  /** Processes a message from the network. Returns the reason if it had no effect, which is harmless. */
   step(message: PeerMessage): Refusal | undefined {
     const refusal = refuseMessage(message, this.core.id);
     if (refusal) return refusal;
@@ -84,8 +90,8 @@ export class RawNode {
   }
 
   /**
-   * Asynchronous storage writes only: a response from `storageAppend` or `storageApply` that is addressed to this node,
-   * after its write was carried out.
+   * Delivers a response from `storageAppend` or `storageApply` that is addressed to this node, after its write has
+   * completed. Used only with asynchronous storage writes.
    */
   stored(response: PeerMessage | StorageResponse): void {
     assert(this.core.config.asyncStorageWrites, 'storage responses belong to asynchronous storage writes');
@@ -93,52 +99,57 @@ export class RawNode {
     onStored(this.core, response);
   }
 
-  /** Wants `data` (handed over) to be appended to the log. */
+  /** Proposes appending `data` to the log. The bytes are handed over. */
   propose(data: Uint8Array): ProposalResult {
     return propose(this.core, [{ type: 'normal', data }]);
   }
 
-  /** Wants to be leader now. Gives the reason when it does not even try. */
+  /** Starts a campaign for leadership now. Returns the reason if the node does not campaign. */
   campaign(): CampaignRefusal | undefined {
     return maybeCampaign(this.core, this.core.config.preVote ? 'pre-election' : 'election');
   }
 
   /**
-   * Wants the membership to change. `change` is {@link LEAVE_JOINT} to leave an explicit joint configuration. When the
-   * entry is committed the shell hands it to {@link applyConfChange}.
+   * Proposes a membership change. Pass {@link LEAVE_JOINT} to leave an explicit joint configuration. When the entry is
+   * committed, the shell passes it to {@link applyConfChange}.
    */
   proposeConfChange(change: ConfChangeV2): ProposalResult {
     return propose(this.core, [{ type: 'conf-change-v2', data: encodeConfChange(change) }]);
   }
 
-  /** As {@link proposeConfChange}, of a single change in the old form of entry. */
+  /** Like {@link proposeConfChange}, for a single change in the old entry format. */
   proposeSingleConfChange(change: ConfChange, context: Uint8Array = EMPTY_BYTES): ProposalResult {
     const data = encodeConfChange({ transition: 'auto', changes: [change], context });
     return propose(this.core, [{ type: 'conf-change', data }]);
   }
 
   /**
-   * A committed entry of a conf-change type is being applied, in its turn among the others. Gives the configuration that is
-   * now in force, to be stored with the next snapshot.
+   * Applies a committed entry of a conf-change type, in log order with the other entries. Returns the configuration now
+   * in effect, which must be stored with the next snapshot.
    */
   applyConfChange(entry: Entry): ConfState {
     return applyConfChange(this.core, entry);
   }
 
   /**
-   * Wants a ReadState named `context` (handed over). None comes when the leader changes or a message is lost: ask again
-   * after a while, under a name of its own.
+   * Requests a ReadState identified by `context`, whose bytes are handed over. None arrives if the leader changes or a
+   * message is lost, so retry after a while with a new context.
    */
   readIndex(context: Uint8Array): Refusal | undefined {
     return readIndex(this.core, { from: this.core.id, context });
   }
 
-  /** Wants `transferee` to lead. It has an election timeout to take over; until then proposals are dropped. */
+  /**
+   * Requests a leadership transfer to `transferee`, which has one election timeout to take over. Proposals are dropped
+   * until then.
+   */
   transferLeader(transferee: number): Refusal | undefined {
     return transferLeader(this.core, transferee);
   }
 
-  /** A follower forgets its leader, e.g. because its connection broke. Ignored with lease-based reads. */
+  /**
+   * Makes a follower forget its leader, for example because its connection broke. It is ignored with lease-based reads.
+   */
   forgetLeader(): void {
     forgetLeader(this.core);
   }
@@ -150,8 +161,8 @@ export class RawNode {
   }
 
   /**
-   * The data of the snapshot for `id` has been transferred, or could not be. Must be called in the end for every
-   * `snapshot` message, for nothing else is sent to `id` before.
+   * Reports whether the snapshot data for `id` was transferred. It must eventually be called for every `snapshot`
+   * message, because nothing else is sent to `id` until then.
    */
   reportSnapshot(id: number, succeeded: boolean): void {
     const progress = this.core.role === 'leader' ? this.core.tracker.of(id) : undefined;
@@ -162,7 +173,9 @@ export class RawNode {
     return hasReady(this.core, this.handedOut);
   }
 
-  /** What is to be done. It has to be carried out, in the order that Ready describes, and then be `advance`d. */
+  /**
+   * Returns the pending work. The shell must carry it out in the order that Ready describes, and then call `advance`.
+   */
   ready(): Ready {
     assert(this.stepsOnAdvance === undefined, 'a Ready is advanced before the next one is taken');
     const ready = assembleReady(this.core, this.handedOut);
@@ -175,7 +188,9 @@ export class RawNode {
     return ready;
   }
 
-  /** The last Ready has been carried out: persisted, sent and applied. Not with asynchronous storage writes. */
+  /**
+   * Reports that the last Ready has been persisted, sent and applied. It is not used with asynchronous storage writes.
+   */
   advance(): void {
     assert(this.stepsOnAdvance !== undefined, 'only a Ready that was taken is advanced');
     const steps = this.stepsOnAdvance;
@@ -183,12 +198,12 @@ export class RawNode {
     for (const response of steps) onStored(this.core, response);
   }
 
-  /** How many times as long as usual this node waits for others at present; see `maxPatience`. */
+  /** The factor by which this node currently stretches its timeouts; see `maxPatience`. */
   get patience(): number {
     return this.core.timeoutFactorNow;
   }
 
-  /** Who votes. */
+  /** The current voters. */
   get quorum(): Quorum {
     return this.core.tracker.conf;
   }

@@ -1,16 +1,16 @@
 /**
- * Linearizable reads without a log entry (Raft thesis, 6.4): a read may be answered from the commit index of the moment
- * at which it arrived, once a quorum has confirmed that this node was still the leader after that moment.
+ * Implements linearizable reads without a log entry (Raft thesis, 6.4). A read may be answered at the commit index at
+ * the time of its arrival, once a quorum has confirmed that this node was still leader after that time.
  *
- * Each waiting read gets the next value of a counter that never repeats in the life of this object. Heartbeats carry
- * the newest value, answers bring it back, and an answer confirms every read up to the value that it carries. The caller's
- * context is only handed through: two reads with the same context, or an answer to a read of an earlier life, cannot
- * confirm one another.
+ * Each waiting read gets the next value of a counter that never repeats during this object's lifetime. Heartbeats carry
+ * the newest value, responses echo it, and a response confirms every read up to the value that it carries. The caller's
+ * context is only passed through, so a read cannot be confirmed by another read with the same context, or by a response
+ * to a read of an earlier incarnation.
  */
 import { quorumIndex, type Quorum } from './quorum.js';
 
 export interface PendingRead {
-  /** Raft id of the node that asked; this node's own for a local read. */
+  /** The raft id of the requesting node, which is this node's own for a local read. */
   readonly from: number;
   readonly context: Uint8Array;
 }
@@ -28,7 +28,7 @@ export interface ConfirmedRead extends PendingRead {
 export class ReadQueue {
   /** Reads that arrived before this leader had committed an entry of its term; their index is not known yet. */
   private postponed: PendingRead[] = [];
-  /** In the order of arrival: counters and indexes ascend. */
+  /** The waiting reads in arrival order, so counters and indexes ascend. */
   private waiting: WaitingRead[] = [];
   private counter = 0;
   /** The newest counter that each peer has confirmed. */
@@ -38,7 +38,7 @@ export class ReadQueue {
     return this.postponed.length + this.waiting.length;
   }
 
-  /** The counter for the next heartbeats: the newest read's, 0 when none waits for a quorum. */
+  /** The counter for the next heartbeats: that of the newest read, or 0 if no read is waiting for a quorum. */
   get newestCounter(): number {
     return this.waiting.at(-1)?.counter ?? 0;
   }
@@ -53,7 +53,7 @@ export class ReadQueue {
     return reads;
   }
 
-  /** Waits for a quorum to confirm. */
+  /** Adds a read that waits for a quorum's confirmation. */
   add({ from, context }: PendingRead, commitIndex: number): void {
     this.counter++;
     this.waiting.push({ from, context, counter: this.counter, index: commitIndex });
@@ -69,14 +69,14 @@ export class ReadQueue {
     this.confirmedBy.set(peer, Math.max(counter, this.confirmedBy.get(peer) ?? 0));
   }
 
-  /** Takes out the reads that a quorum has confirmed; the leader itself always agrees. */
+  /** Removes and returns the reads that a quorum has confirmed. The leader always counts as confirming. */
   takeConfirmed(quorum: Quorum, leader: number): readonly ConfirmedRead[] {
     const confirmed = quorumIndex(quorum, (id) => (id === leader ? this.counter : (this.confirmedBy.get(id) ?? 0)));
     const count = this.waiting.findIndex((read) => read.counter > confirmed);
     return this.waiting.splice(0, count === -1 ? this.waiting.length : count);
   }
 
-  /** Forgets all reads: this node leads no more, and whoever asked asks again. The counter goes on. */
+  /** Drops all reads when this node loses leadership; the requesters retry. The counter is not reset. */
   clear(): void {
     this.postponed = [];
     this.waiting = [];

@@ -1,4 +1,4 @@
-/** How a Ready is put together, and what handing it out changes in the core. */
+/** Assembles a Ready, and updates the core when it is handed out. */
 import type { RaftCore } from './core.js';
 import type {
   PeerMessage,
@@ -11,7 +11,7 @@ import type {
 import type { Ready, SoftState } from './ready.js';
 import type { Entry, HardState, Snapshot } from './types.js';
 
-/** What the shell has been told last. */
+/** The state last handed to the shell. */
 export interface HandedOut {
   readonly softState: SoftState;
   readonly hardState: HardState;
@@ -29,7 +29,7 @@ function voteChanged(core: RaftCore, hardState: HardState): boolean {
   return core.term !== hardState.term || core.vote !== hardState.vote;
 }
 
-/** Committed entries may be applied before they are durable here only if the shell does both in order. */
+/** Committed entries may be applied before they are durable locally only if the shell persists and applies in order. */
 function mayApplyUnstable(core: RaftCore): boolean {
   return !core.config.asyncStorageWrites;
 }
@@ -84,8 +84,8 @@ function storageAppend(
 }
 
 /**
- * Asked for whenever anything is unstable, not only with new entries: an earlier response may have been void because the
- * term changed (storage-progress.ts).
+ * Builds the response to a storage append. One is requested whenever anything is unstable, not only for new entries,
+ * because a change of term may have voided an earlier response (storage-progress.ts).
  */
 function appendResponse(core: RaftCore, snapshot: Snapshot | undefined): StorageAppendResponse | undefined {
   const last = core.log.unstable.hasEntries ? core.log.lastEntryId() : undefined;
@@ -102,7 +102,10 @@ function applyResponse(core: RaftCore, entries: readonly Entry[]): StorageApplyR
   return { type: 'storage-apply-response', to: core.id, entries };
 }
 
-/** `ready` goes to the shell. Gives what has to come back to the core once it has been carried out synchronously. */
+/**
+ * Records that `ready` is handed to the shell. Returns the messages to feed back into the core once it has been carried
+ * out synchronously.
+ */
 export function acceptReady(core: RaftCore, ready: Ready): readonly (PeerMessage | StorageResponse)[] {
   const steps: (PeerMessage | StorageResponse)[] = core.messagesAfterAppend.filter(({ to }) => to === core.id);
   const appended = appendResponse(core, ready.snapshot);

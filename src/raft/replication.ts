@@ -1,5 +1,6 @@
 /**
- * A leader's sending side (Raft paper, 5.3): what goes to which follower when, and when entries are committed.
+ * Implements the leader's side of replication (Raft paper, 5.3): what is sent to each follower and when, and when
+ * entries are committed.
  */
 import { assert } from '../base/assert.js';
 import type { RaftCore } from './core.js';
@@ -9,9 +10,9 @@ import type { Progress } from './progress.js';
 import type { PendingRead } from './read-index.js';
 
 /**
- * Appends to this leader's log, unless that would hold more uncommitted payload than allowed. A leader with nothing
- * uncommitted takes a proposal of any size, and proposals without payload always pass: those are what a new term and the
- * end of a joint configuration need.
+ * Appends to this leader's log, unless that would exceed the limit on uncommitted payload. A leader with nothing
+ * uncommitted accepts a proposal of any size. Proposals without payload are always accepted, because starting a term
+ * and leaving a joint configuration need them.
  */
 export function appendToOwnLog(core: RaftCore, proposals: readonly Proposal[]): boolean {
   const bytes = payloadBytes(proposals);
@@ -25,17 +26,20 @@ export function appendToOwnLog(core: RaftCore, proposals: readonly Proposal[]): 
   return true;
 }
 
-/** `bytes` of payload have been applied, hence committed. */
+/** Records that `bytes` of payload have been applied, and hence committed. */
 export function releaseUncommitted(core: RaftCore, bytes: number): void {
   core.uncommittedBytes = Math.max(0, core.uncommittedBytes - bytes);
 }
 
-/** Sends the peer what it needs next, an empty `append` if nothing (that carries the commit index). */
+/** Sends the peer what it needs next or, failing that, an empty `append` that carries the commit index. */
 export function sendAppend(core: RaftCore, to: number, progress: Progress): void {
   maybeSendAppend(core, to, progress, true);
 }
 
-/** False when nothing was sent: throttled, or nothing to send and not `evenIfEmpty`. */
+/**
+ * Returns false if nothing was sent, because the peer is throttled or because there is nothing to send and
+ * `evenIfEmpty` is false.
+ */
 export function maybeSendAppend(core: RaftCore, to: number, progress: Progress, evenIfEmpty: boolean): boolean {
   if (progress.paused) return false;
   const prevIndex = progress.next - 1;
@@ -72,7 +76,10 @@ export function broadcastAppend(core: RaftCore): void {
   }
 }
 
-/** Those that a read asks for are as good as those of the clock, which begins anew. */
+/**
+ * Sends heartbeats to all peers. Those triggered by a read are as good as periodic ones, so the heartbeat timer
+ * restarts.
+ */
 export function broadcastHeartbeat(core: RaftCore): void {
   core.heartbeatElapsed = 0;
   const readCounter = core.reads.newestCounter;
@@ -86,8 +93,8 @@ export function broadcastHeartbeat(core: RaftCore): void {
 }
 
 /**
- * Commits what a quorum has, if its last entry is of this term (Raft paper, 5.4.2, figure 8); whatever lies before it is
- * committed with it. True if the commit index moved: the caller tells the others.
+ * Commits the index that a quorum has reached if that entry is of this term (Raft paper, 5.4.2, figure 8), which also
+ * commits all earlier entries. Returns true if the commit index advanced, in which case the caller notifies the peers.
  */
 export function maybeCommit(core: RaftCore): boolean {
   const index = core.tracker.committed();
@@ -97,12 +104,15 @@ export function maybeCommit(core: RaftCore): boolean {
   return true;
 }
 
-/** Whether an entry of this leader's term is committed. Before that its commit index may be behind what was promised. */
+/**
+ * Returns whether an entry of this leader's term is committed. Until then its commit index may lag behind acknowledged
+ * writes.
+ */
 export function hasCommittedInTerm(core: RaftCore): boolean {
   return core.log.term(core.log.committed) === core.term;
 }
 
-/** Answers a read, or asks a quorum first. The leader has committed an entry of its term. */
+/** Answers a read, after confirming with a quorum if necessary. The leader must have committed an entry of its term. */
 export function serveRead(core: RaftCore, read: PendingRead): void {
   const { committed } = core.log;
   if (core.config.readOnlyMode === 'lease-based' || core.tracker.isSingleton(core.id)) {
@@ -114,7 +124,10 @@ export function serveRead(core: RaftCore, read: PendingRead): void {
   answerConfirmedReads(core);
 }
 
-/** To be called whenever a quorum may have confirmed more: after an answer, and when the quorum itself has changed. */
+/**
+ * Answers the confirmed reads. Call it whenever a quorum may have confirmed more: after a response, and when the quorum
+ * itself has changed.
+ */
 export function answerConfirmedReads(core: RaftCore): void {
   for (const read of core.reads.takeConfirmed(core.tracker.conf, core.id)) answerRead(core, read, read.index);
 }

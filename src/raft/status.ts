@@ -1,4 +1,4 @@
-/** What a node tells about itself; for people, metrics and tests, never for decisions of the protocol. */
+/** Defines a node's status report. It is for operators, metrics and tests, and never for protocol decisions. */
 import type { RaftCore } from './core.js';
 import type { Progress } from './progress.js';
 import type { SoftState } from './ready.js';
@@ -6,20 +6,22 @@ import type { ConfState, HardState } from './types.js';
 
 export interface PeerStatus {
   readonly id: number;
-  /** `probe`: one message at a time to find out where the logs match; `snapshot`: a snapshot is under way. */
+  /**
+   * `probe` sends one message at a time to find where the logs match. `snapshot` means that a snapshot is in flight.
+   */
   readonly state: 'probe' | 'replicate' | 'snapshot';
-  /** Largest index known to be on the peer's disk. */
+  /** The largest index known to be on the peer's disk. */
   readonly match: number;
-  /** Next index to send. */
+  /** The next index to send. */
   readonly next: number;
   readonly learner: boolean;
-  /** No more appends for now: too much is under way. */
+  /** Whether appends are paused because too much is in flight. */
   readonly paused: boolean;
-  /** Index of the snapshot that is under way, else 0. */
+  /** The index of the snapshot in flight, or 0. */
   readonly pendingSnapshot: number;
-  /** Heard from since the last check of the quorum. */
+  /** Whether the peer was heard from since the last quorum check. */
   readonly recentlyActive: boolean;
-  /** `append` messages under way. */
+  /** The number of `append` messages in flight. */
   readonly inflight: number;
   readonly inflightFull: boolean;
 }
@@ -32,9 +34,9 @@ export interface NodeStatus {
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly confState: ConfState;
-  /** The peer that is being given the leadership, else 0. */
+  /** The target of a leadership transfer, or 0. */
   readonly leadTransferee: number;
-  /** In ascending order of ids; empty unless this node leads. */
+  /** The peers in ascending order of id. Empty unless this node is leader. */
   readonly peers: readonly PeerStatus[];
 }
 

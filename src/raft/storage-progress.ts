@@ -1,4 +1,7 @@
-/** What the core learns when its writes are done: what is durable, what is applied, and its own votes and answers. */
+/**
+ * Feeds completed writes back into the core: what is durable, what is applied, and the node's own votes and
+ * acknowledgements.
+ */
 import type { RaftCore } from './core.js';
 import { payloadBytes, totalEntryBytes } from './entry-size.js';
 import { maybeLeaveJoint } from './leader.js';
@@ -25,9 +28,10 @@ export function onStored(core: RaftCore, response: PeerMessage | StorageResponse
 }
 
 /**
- * In another term than that of the write, entries handed out later may be replacing the ones that were written: a
- * response in between would take them for stable although the store does not show them yet. So it is ignored; the write
- * of the new term's hard state, which is under way then, brings another response for all that is unstable.
+ * Handles a completed append. If the term has changed since the write, entries handed out later may be replacing the
+ * written ones, and this response would mark them stable although the store does not have them yet. It is therefore
+ * ignored. The write of the new term's hard state, which is then in progress, produces another response for everything
+ * unstable.
  */
 function onAppended(core: RaftCore, response: StorageAppendResponse): void {
   const { last, snapshot } = response;

@@ -1,6 +1,6 @@
 /**
- * The configuration in force and, for each of its members, the leader's progress and the vote in the election under way.
- * Members are visited in ascending order of their ids, so that every run of the same inputs sends the same messages.
+ * Tracks the current configuration and, for each member, its replication progress and its vote in the current election.
+ * Members are visited in ascending order of id, so that the same inputs always produce the same messages.
  */
 import { memberIds } from './configuration.js';
 import { Progress, type ProgressLimits } from './progress.js';
@@ -10,7 +10,7 @@ import { EMPTY_CONF_STATE, type ConfState } from './types.js';
 export class Tracker {
   private readonly limits: ProgressLimits;
   private current: ConfState = EMPTY_CONF_STATE;
-  /** One for each member of the configuration, in ascending order of ids. */
+  /** The progress of each member of the configuration, in ascending order of ids. */
   private progress: ReadonlyMap<number, Progress> = new Map();
   private readonly votes = new Map<number, boolean>();
 
@@ -22,7 +22,7 @@ export class Tracker {
     return this.current;
   }
 
-  /** Of a member; undefined for anybody else. */
+  /** Returns a member's progress, or undefined for a non-member. */
   of(id: number): Progress | undefined {
     return this.progress.get(id);
   }
@@ -31,13 +31,13 @@ export class Tracker {
     return this.progress;
   }
 
-  /** One voter and no learner: nobody else need be asked about anything. */
+  /** Returns whether `id` is the only voter, so that no other node needs to be consulted. */
   isSingleton(id: number): boolean {
     const { voters, votersOutgoing } = this.current;
     return voters.length === 1 && voters[0] === id && votersOutgoing.length === 0;
   }
 
-  /** Puts `conf` in force. Who was a member keeps his progress; a new one is probed from the end of the log. */
+  /** Switches to `conf`. Existing members keep their progress, and new ones are probed from the end of the log. */
   switchTo(conf: ConfState, lastIndex: number): void {
     const next = new Map<number, Progress>();
     for (const id of memberIds(conf)) {
@@ -53,7 +53,7 @@ export class Tracker {
     this.progress = next;
   }
 
-  /** Forgets all progress and votes: a new term has begun, or a new role. */
+  /** Resets all progress and votes for a new term or role. */
   reset(selfId: number, lastIndex: number): void {
     const next = new Map<number, Progress>();
     for (const [id, { isLearner }] of this.progress) {
@@ -69,7 +69,7 @@ export class Tracker {
     this.progress = new Map();
   }
 
-  /** The largest index that a quorum has acknowledged, Infinity without voters. */
+  /** Returns the largest index that a quorum has acknowledged, or Infinity without voters. */
   committed(): number {
     return quorumIndex(this.current, (id) => this.progress.get(id)?.match ?? 0);
   }
@@ -83,7 +83,7 @@ export class Tracker {
     this.votes.clear();
   }
 
-  /** The first answer of a voter counts; it may not change its mind. */
+  /** Records a vote. Only a voter's first response counts. */
   recordVote(id: number, granted: boolean): void {
     if (!this.votes.has(id)) this.votes.set(id, granted);
   }

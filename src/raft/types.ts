@@ -1,39 +1,48 @@
 /**
- * What Raft persists and what it reads back: the vocabulary shared by the core, its log storage and its transport.
- * Terms and indexes are integers from 0 to 2^53-1; 0 means "none". Raft ids are positive; 0 means "nobody".
+ * Defines what Raft persists and reads back: the types shared by the core, its log storage and its transport. Terms and
+ * indexes are integers from 0 to 2^53-1, and raft ids are positive. In all three, 0 means "none".
  */
 
 /** `conf-change` is the old single-change form, `conf-change-v2` the joint-consensus form. */
 export type EntryType = 'normal' | 'conf-change' | 'conf-change-v2';
 
-/** One entry of the Raft log. Immutable once made; `data` is never written to again by anybody who holds it. */
+/** One entry of the Raft log. It is immutable, and no holder may modify `data`. */
 export interface Entry {
   readonly term: number;
   readonly index: number;
   readonly type: EntryType;
-  /** Empty in the entry by which a leader opens its term and in the change that leaves a joint configuration. */
+  /**
+   * The payload. It is empty in the entry with which a leader starts its term, and in the change that leaves a joint
+   * configuration.
+   */
   readonly data: Uint8Array;
 }
 
-/** What must survive a restart beside the log (Raft paper, figure 2, "Persistent state", plus the commit index). */
+/**
+ * The state that must survive a restart besides the log (Raft paper, figure 2, "Persistent state", plus the commit
+ * index).
+ */
 export interface HardState {
   readonly term: number;
-  /** Raft id voted for in `term`, 0 if none. */
+  /** The raft id voted for in `term`, or 0 if none. */
   readonly vote: number;
-  /** Largest index known to be committed. May lag behind; never ahead of what is durable here. */
+  /** The largest index known to be committed. It may lag, and is never ahead of the locally durable log. */
   readonly commit: number;
 }
 
 export const EMPTY_HARD_STATE: HardState = { term: 0, vote: 0, commit: 0 };
 
-/** Membership. `votersOutgoing` is not empty exactly while a joint configuration is in force. Ids ascend. */
+/**
+ * The membership. `votersOutgoing` is non-empty exactly while a joint configuration is in effect. Ids are in ascending
+ * order.
+ */
 export interface ConfState {
   readonly voters: readonly number[];
   readonly votersOutgoing: readonly number[];
   readonly learners: readonly number[];
   /** Outgoing voters that become learners when the joint configuration is left. */
   readonly learnersNext: readonly number[];
-  /** Whether the joint configuration is left by itself once it is applied. */
+  /** Whether the joint configuration is left automatically once it is applied. */
   readonly autoLeave: boolean;
 }
 
@@ -45,7 +54,7 @@ export const EMPTY_CONF_STATE: ConfState = {
   autoLeave: false,
 };
 
-/** Names the state after applying entry `index` of `term` under `confState`. Index 0: no snapshot. */
+/** Identifies the state after applying entry `index` of `term` under `confState`. Index 0 means no snapshot. */
 export interface SnapshotMetadata {
   readonly index: number;
   readonly term: number;
@@ -60,32 +69,35 @@ export interface Snapshot {
   readonly data: Uint8Array;
 }
 
-/** Why a read of the log could not be answered. The core handles each; anything else is a broken log and stops the node. */
+/**
+ * The reason why a read of the log could not be served. The core handles each of these; any other failure means a
+ * broken log and stops the node.
+ */
 export type LogGap =
-  /** The entries asked for have been compacted away. */
+  /** The requested entries have been compacted. */
   | 'compacted'
-  /** The entries asked for are not there yet. */
+  /** The requested entries do not exist yet. */
   | 'unavailable';
 
 /**
- * The durable log as the core reads it. All reads are synchronous; writing is the shell's work (it carries out what a
- * Ready says). Invariant: entries firstIndex()..lastIndex() are contiguous, firstIndex() = snapshot index + 1 or less.
+ * The durable log as the core reads it. All reads are synchronous, and the shell does the writing as each Ready
+ * specifies. Invariant: entries firstIndex()..lastIndex() are contiguous, and firstIndex() <= snapshot index + 1.
  */
 export interface RaftStorage {
   /**
-   * What a restart begins with. `confState` is the membership as of the entry that the state machine has applied
-   * (RaftConfig.applied): that of the latest snapshot, if that is where the state machine begins.
+   * Returns the state to restart from. `confState` is the membership as of the entry that the state machine has applied
+   * (RaftConfig.applied), which is that of the latest snapshot if the state machine starts there.
    */
   initialState(): { readonly hardState: HardState; readonly confState: ConfState };
-  /** Smallest index whose entry can be read. */
+  /** Returns the smallest index whose entry can be read. */
   firstIndex(): number;
-  /** Largest index in the log, or the snapshot's index when the log is empty. */
+  /** Returns the largest index in the log, or the snapshot's index if the log is empty. */
   lastIndex(): number;
-  /** Term of the entry at `index`, for firstIndex()-1 <= index <= lastIndex(). */
+  /** Returns the term of the entry at `index`, for firstIndex()-1 <= index <= lastIndex(). */
   term(index: number): number | LogGap;
   /**
-   * Entries low..high-1, cut so that they hold at most `maxBytes` (counted by entryBytes of entry-size.ts) but at least
-   * one entry. Borrowed, immutable.
+   * Returns entries low..high-1, limited to `maxBytes` (counted by entryBytes of entry-size.ts) but at least one entry.
+   * They are borrowed and immutable.
    */
   entries(low: number, high: number, maxBytes: number): readonly Entry[] | LogGap;
   /** The latest snapshot, or 'unavailable' while it is being made. */

@@ -1,16 +1,16 @@
 /**
- * The part of the log that is not known to be durable yet: entries, and a snapshot on its way to the disk.
+ * Holds the part of the log that is not yet known to be durable: entries, and a snapshot being written to disk.
  *
- * It may overlap the stored log: entries here win over stored ones with the same index, because writing them will
- * truncate the store. Entries stay here while they are being written, so that a read of the log never sees an overwritten
- * state of the store.
+ * It may overlap the stored log. Its entries take precedence over stored ones with the same index, because writing them
+ * will truncate the store. Entries stay here while they are being written, so that a read of the log never sees an
+ * overwritten state of the store.
  */
 import { assert } from '../base/assert.js';
 import type { Entry, Snapshot } from './types.js';
 
 export class Unstable {
   snapshot: Snapshot | undefined;
-  /** entries[i] has index offset + i. Only copies of the array are lent out. */
+  /** entries[i] has index offset + i. Only copies of the array are handed out. */
   private entries: Entry[] = [];
   offset: number;
   /** Entries below this index are being written. offset <= offsetInProgress <= offset + entries.length. */
@@ -42,7 +42,7 @@ export class Unstable {
     return this.entries[index - this.offset]?.term;
   }
 
-  /** Entries low..high-1, all of which are here. */
+  /** Returns entries low..high-1, all of which must be unstable. */
   slice(low: number, high: number): readonly Entry[] {
     assert(this.offset <= low && low <= high, 'unstable entries are read from the offset on');
     assert(high <= this.offset + this.entries.length, 'unstable entries are read up to the last one');
@@ -53,7 +53,7 @@ export class Unstable {
     return this.offsetInProgress < this.offset + this.entries.length;
   }
 
-  /** What has not been handed out for writing. */
+  /** Returns the entries that have not been handed out for writing. */
   nextEntries(): readonly Entry[] {
     return this.entries.slice(this.offsetInProgress - this.offset);
   }
@@ -62,15 +62,15 @@ export class Unstable {
     return this.snapshotInProgress ? undefined : this.snapshot;
   }
 
-  /** Everything has been handed out for writing. */
+  /** Marks everything as handed out for writing. */
   acceptInProgress(): void {
     this.offsetInProgress = this.offset + this.entries.length;
     if (this.snapshot) this.snapshotInProgress = true;
   }
 
   /**
-   * Entries up to `index` of `term` are durable, and no write in progress can replace them. Ignored when that entry has
-   * been replaced here since.
+   * Records that the entries up to `index` of `term` are durable, and that no write in progress can replace them. It is
+   * ignored if that entry has since been replaced here.
    */
   stableTo(index: number, term: number): void {
     if (index < this.offset || this.term(index) !== term) return;
@@ -93,7 +93,7 @@ export class Unstable {
     this.snapshotInProgress = false;
   }
 
-  /** Appends contiguous entries, dropping what is here from the first one's index on. */
+  /** Appends contiguous entries, dropping the existing ones from the first one's index on. */
   truncateAndAppend(entries: readonly Entry[]): void {
     const first = entries[0];
     assert(first !== undefined, 'there is something to append');

@@ -1,7 +1,7 @@
 /**
- * The Raft log of ecc mode as the control thread sees it: a copy in memory, whose writes another thread makes durable in order.
- * The control thread renews leases, so it must never block on a disk (docs/internals/replication.md, I38). The log holds only the cluster's
- * metadata in this mode, and is small.
+ * The control thread's view of the Raft log in ecc mode: an in-memory copy, whose writes another thread makes durable
+ * in order. The control thread renews leases, so it must never block on a disk (docs/internals/replication.md, I38). In
+ * this mode the log holds only cluster metadata and is small.
  */
 import { assert } from '../base/assert.js';
 import { EMPTY_BYTES } from '../base/bytes.js';
@@ -26,7 +26,7 @@ export class WriteBehindLog implements RaftLog {
   private readonly sink: LogSink;
   private extent: LogExtent;
   private stored: LogIdentity | undefined;
-  /** Starts with the entry after the base. */
+  /** The entries, starting with the one after the base. */
   private readonly list: Entry[];
   /** For each write that is not durable yet, oldest first: the tasks that wait for it. */
   private readonly pending: (() => void)[][] = [];

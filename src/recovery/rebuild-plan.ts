@@ -1,11 +1,13 @@
 /**
- * Which of the shards at hand to rebuild a sealed segment from (docs/internals/replication.md, I10).
+ * Chooses the available shards from which to rebuild a sealed segment (docs/internals/replication.md, I10).
  *
- * A parity shard is used with exactly the contributions that it records, as long as it names no other segment for a position that
- * the ones before it name; so the first one, this node's own if it has one, says which segments lie in the stripe. Known data
- * counts only with the checksum that the parity shards in use name for its position.
+ * A parity shard is used with exactly the contributions that it records, provided that it agrees with the earlier
+ * parity shards on the segment at each position. The first one, this node's own if it has one, thus determines which
+ * segments are in the stripe. A known data shard is used only if its checksum is the one that the chosen parity shards
+ * record for its position.
  *
- * Pure: knows positions and checksums, no bytes. What is wrong shows in the checksum of the result; then another subset is tried.
+ * The module is pure and sees only positions and checksums, not bytes. Corruption shows in the checksum of the result,
+ * and another subset is then tried.
  */
 import { hasPosition, NO_POSITIONS, type PositionSet, setOf, withPosition } from '../erasure/erasure-code.js';
 import type { ErasureCodec, ParityShard } from '../erasure/erasure-codec.js';
@@ -13,41 +15,40 @@ import type { RebuildPattern } from '../erasure/solver.js';
 import { hashBytes } from '../store/segments/byte-hash.js';
 
 export interface NamedSegment {
-  /** Data position. */
+  /** The data position. */
   readonly position: number;
   readonly checksum: number;
 }
 
 export interface OfferedParity {
-  /** 0..m-1 */
+  /** The parity index, 0..m-1. */
   readonly index: number;
-  /** What is folded in. */
+  /** The segments that are folded in. */
   readonly contributions: readonly NamedSegment[];
 }
 
-/** What is at hand of one stripe, nothing twice; of a data position perhaps several segments. */
+/** The available shards of one stripe, without duplicates. A data position may have several different segments. */
 export interface Offers {
-  /** This node's own first, where it has one. */
+  /** The parity shards, with this node's own first if it has one. */
   readonly parities: readonly OfferedParity[];
   readonly data: readonly NamedSegment[];
 }
 
 export type RebuildPlan =
-  /** Somebody has the segment as it is. */
+  /** Some node has the raw segment. */
   | { readonly type: 'copy'; readonly name: string }
   | {
       readonly type: 'solve';
-      /** Equal for plans that take the same shards. */
+      /** An identifier that is equal for plans that use the same shards. */
       readonly name: string;
       readonly data: readonly NamedSegment[];
       readonly parities: readonly OfferedParity[];
     };
 
 /**
- * The ways to rebuild `wanted`, the cheapest first: with all that is at hand, then without each one of it in turn. Ends when none
- * is left; nothing at all when what is at hand does not determine the segment.
- *
- * @param determines whether the code restores the wanted shards of a pattern.
+ * Yields the plans to rebuild `wanted`, cheapest first: one from all available shards, and then one without each shard
+ * in turn. It yields nothing if the available shards do not determine the segment.
+ * @param determines Returns whether the code can restore the wanted shards of a pattern.
  */
 export function* planRebuilds(
   wanted: NamedSegment,
@@ -75,7 +76,7 @@ export function* planRebuilds(
   }
 }
 
-/** Takes parity shards in until they determine what is wanted: the fewer, the fewer bytes to add up. */
+/** Adds parity shards until they determine the wanted segment. Fewer shards mean fewer bytes to XOR. */
 function solve(
   wanted: NamedSegment,
   parities: readonly OfferedParity[],
@@ -123,24 +124,24 @@ function nameOf(data: readonly NamedSegment[], parities: readonly OfferedParity[
   return `data ${positions.join(' ')}, parity ${parities.map(({ index }) => index).join(' ')}`;
 }
 
-/** All shards have one size. */
+/** A rebuild job. All its shards have the same size. */
 export interface RebuildJob {
-  /** By data position; null where the segment is not at hand. */
+  /** The segments by data position, with null for unavailable ones. */
   readonly data: readonly (Uint8Array | null)[];
   readonly parities: readonly ParityShard[];
-  /** Data position of the segment. */
+  /** The data position of the segment to rebuild. */
   readonly position: number;
-  /** Overwritten with the segment and the zeros behind it. */
+  /** The buffer that is overwritten with the segment and its zero padding. */
   readonly target: Uint8Array;
-  /** Bytes of the segment. */
+  /** The length of the segment in bytes. */
   readonly length: number;
 }
 
 /**
- * A sealed segment to be computed from other shards of its stripe, as a value: it runs here or in another thread, with the same result.
- *
- * @returns the checksum of the segment, for whoever knows what it has to be.
- * @throws ECC_UNDECODABLE when the shards at hand do not determine it, before the target is written.
+ * Computes a sealed segment from other shards of its stripe. The job is plain data, so it gives the same result on this
+ * or another thread.
+ * @returns The segment's checksum, for the caller to verify.
+ * @throws ECC_UNDECODABLE, before the target is written, if the available shards do not determine the segment.
  */
 export function runRebuild(codec: ErasureCodec, { data, parities, position, target, length }: RebuildJob): number {
   codec.rebuild({ data, parities, wanted: [{ shard: { type: 'data', position }, target }] });

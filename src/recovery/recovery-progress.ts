@@ -1,6 +1,9 @@
-/** How far the nodes are that refill, put together from what those that feed them tell: one line or bar a node. Pure. */
+/**
+ * Computes the progress of resyncing nodes from the reports of the nodes that send to them, as one line or progress bar
+ * per node. It is pure.
+ */
 
-/** What is read of the report of a node. */
+/** The part of a node's report that this module reads. */
 export interface FeederReport {
   readonly nodeId: string;
   readonly ecc:
@@ -22,19 +25,19 @@ export interface FeederReport {
 
 export interface NodeRecovery {
   readonly nodeId: string;
-  /** Bytes of sealed segments that it has by now, of those that it is to have: done <= total. */
+  /** The bytes of sealed segments that the node has, and that it needs in total; done <= total. */
   readonly doneBytes: number;
   readonly totalBytes: number;
-  /** Part of `doneBytes`: what it had from before, and was not sent. */
+  /** The part of `doneBytes` that the node already had and was not sent. */
   readonly keptBytes: number;
   readonly bytesPerSecond: number;
-  /** Undefined while it cannot be told: nothing has come lately. */
+  /** The estimated time left, or undefined if nothing has arrived recently. */
   readonly leftMs: number | undefined;
 }
 
 export type Transfer = NonNullable<FeederReport['ecc']>['transfers'][number];
 
-/** @param reports as transfersInProgress has them */
+/** @param reports See transfersInProgress. */
 export function recoveryProgress(reports: readonly FeederReport[]): readonly NodeRecovery[] {
   const streams = transfersInProgress(reports);
   const nodeIds = [...new Set(streams.map(({ nodeId }) => nodeId))].sort();
@@ -47,10 +50,9 @@ export function recoveryProgress(reports: readonly FeederReport[]): readonly Nod
 }
 
 /**
- * Each stream of segments once.
- *
- * @param reports of all nodes that answer. What is told of a process life that is over does not count, and of two nodes that tell of
- * the same stream, one of which leads no more, the one counts that is further.
+ * Returns each segment stream once.
+ * @param reports The reports of all nodes that replied. Transfers to an obsolete incarnation are ignored. If two nodes
+ *   report the same stream, one of which is no longer primary, the more advanced report is used.
  */
 export function transfersInProgress(reports: readonly FeederReport[]): readonly Transfer[] {
   const lives = new Map(reports.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
@@ -66,7 +68,7 @@ export function transfersInProgress(reports: readonly FeederReport[]): readonly 
   return [...streams.values()];
 }
 
-/** Undefined while nothing comes. */
+/** Estimates the time left, or returns undefined while nothing is arriving. */
 export function leftMsOf(leftBytes: number, bytesPerSecond: number): number | undefined {
   if (leftBytes === 0) return 0;
   return bytesPerSecond === 0 ? undefined : Math.round((leftBytes * 1000) / bytesPerSecond);

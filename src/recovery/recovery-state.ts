@@ -1,6 +1,6 @@
 /**
- * Where each node of a cluster is on its way to everything that it should have, in both modes: put together from what all nodes
- * report and, in ecc mode, from the map. For people and scripts, never for decisions of a protocol. Pure.
+ * Computes each node's recovery progress, in both modes, from the reports of all nodes and, in ecc mode, from the map.
+ * The result is for operators and scripts, never for protocol decisions. It is pure.
  */
 import { hasVote, isBack, leadsItsOwn, removedHolders, type ReportedNode } from '../cluster/redundancy.js';
 import type { MapReport, PositionReport } from '../cluster/map/map-report.js';
@@ -14,10 +14,17 @@ import {
 } from './recovery-progress.js';
 
 /**
- * `back`: it has everything. `down`: it does not answer. `removed`: taken out for good, and nobody has its places. `starting`: it
- * answers, and does not serve yet. `short-of-nodes`: it lacks nothing but others, of whom too few are up. In ecc mode `waiting`: nobody sends it anything yet; `refilling`; `handing-back`: it has
- * everything, and others still lead what is its. In raft mode `learning`: it does not vote yet; `catching-up`: it votes, and lacks
- * entries.
+ * A node's recovery stage:
+ * - `back`: it has all its data.
+ * - `down`: it does not reply.
+ * - `removed`: it was removed permanently, and no node has taken its shard positions.
+ * - `starting`: it replies but does not serve yet.
+ * - `short-of-nodes`: it lacks no data, but too few other nodes are up.
+ * - `waiting` (ecc mode): no node is sending to it yet.
+ * - `refilling` (ecc mode): it is resyncing.
+ * - `handing-back` (ecc mode): it has all its data, but other nodes are still primary for its partitions.
+ * - `learning` (raft mode): it is not a voter yet.
+ * - `catching-up` (raft mode): it is a voter but lacks entries.
  */
 export type RecoveryStage =
   | 'back'
@@ -34,24 +41,29 @@ export type RecoveryStage =
 export interface RecoveringNode {
   readonly nodeId: string;
   readonly stage: RecoveryStage;
-  /** Why a node that is up does not serve; else empty. */
+  /** The reason why a running node does not serve, or empty. */
   readonly reason: string;
-  /** 0..1, with what is under way counted in part. 1 when it has everything. */
+  /**
+   * The progress from 0 to 1, with partial credit for transfers in progress. It is 1 when the node has all its data.
+   */
   readonly fraction: number;
-  /** ecc mode: groups that it is in sync in, of those that it has a place in. raft mode: entries, of those that it is to have. */
+  /**
+   * In ecc mode, the groups in which it is in sync, out of those in which it has a shard position. In raft mode, the
+   * entries that it has, out of those that it needs.
+   */
   readonly done: number;
   readonly total: number;
-  /** Segments that it is being sent, or a snapshot; undefined while nobody sends. */
+  /** The progress of the segments or snapshot being sent to it, or undefined while nothing is being sent. */
   readonly bytes: Omit<NodeRecovery, 'nodeId'> | undefined;
 }
 
-/** What is read of the report of a node. */
+/** The part of a node's report that this module reads. */
 interface RecoveryReport extends ReportedNode, FeederReport {
   readonly ecc: (ReportedNode['ecc'] & FeederReport['ecc']) | undefined;
-  /** Nodes that it has a connection to, itself included, and how many that takes. */
+  /** The number of nodes that this node is connected to, including itself, and the number required. */
   readonly reachable: number;
   readonly needed: number;
-  /** raft mode: snapshots that it sends. */
+  /** In raft mode, the snapshots that the node is sending. */
   readonly snapshots: readonly {
     readonly nodeId: string;
     readonly totalBytes: number;
@@ -66,13 +78,19 @@ export interface RecoveringCluster {
   readonly map: MapReport | undefined;
 }
 
-/** raft mode: which entry a node had applied when it was first seen behind, and which it is to have: from < to. */
+/**
+ * In raft mode, the entry that a node had applied when it was first seen lagging, and the entry that it must reach;
+ * from < to.
+ */
 export interface EntryGoal {
   readonly from: number;
   readonly to: number;
 }
 
-/** All nodes in order of their names. @param goals raft mode: by node id; a node without one is to have nothing in particular */
+/**
+ * Returns the state of all nodes, sorted by name.
+ * @param goals In raft mode, the goals by node id. A node without one has no particular entry to reach.
+ */
 export function recoveryState(
   cluster: RecoveringCluster,
   goals: ReadonlyMap<string, EntryGoal>,
@@ -142,7 +160,7 @@ function bytesOf(cluster: RecoveringCluster, nodeId: string): RecoveringNode['by
   return { doneBytes, totalBytes, keptBytes, bytesPerSecond, leftMs };
 }
 
-/** Of the segments of a group, how large a part has been sent. */
+/** Returns the fraction of a group's segment bytes that has been sent. */
 function sentOf(streams: readonly Transfer[], group: number): number {
   const ofGroup = streams.filter((stream) => stream.group === group);
   const total = ofGroup.reduce((sum, { totalBytes }) => sum + totalBytes, 0);

@@ -1,9 +1,10 @@
 /**
- * A node whose memory cap cannot hold its part of a group breaks off learning it. Beginning anew at once would send the same segments
- * again and again; so it pauses, twice as long each time, and the leader of the map does not let it join meanwhile. Over when it is
- * in sync in all its groups: then its part fits.
+ * Backs off resyncs that do not fit in memory. A node whose memory limit cannot hold its part of a group aborts the
+ * resync. Restarting immediately would send the same segments over and over, so the node pauses, twice as long each
+ * time, and the Raft leader does not let it join meanwhile. The backoff resets when the node is in sync in all its
+ * groups, which shows that its part fits.
  *
- * Pure: time is an argument.
+ * It is pure: time is an argument.
  */
 
 const FIRST_PAUSE_MS = 2_000;
@@ -13,7 +14,10 @@ export class ResyncBackoff {
   private attempts = 0;
   private untilMs = -Infinity;
 
-  /** A refill was broken off for lack of memory. Returns how long the pause is that begins now; undefined if one lasts. */
+  /**
+   * Records that a resync was aborted for lack of memory. Returns the length of the pause that starts now, or undefined
+   * if one is already in progress.
+   */
   onLack(nowMs: number): number | undefined {
     if (this.isPaused(nowMs)) return undefined;
     const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** this.attempts);
@@ -31,7 +35,7 @@ export class ResyncBackoff {
     return nowMs < this.untilMs;
   }
 
-  /** Until the pause is over, ms; 0 if none lasts. */
+  /** Returns the ms until the pause ends, or 0 if there is none. */
   leftMs(nowMs: number): number {
     return Math.max(0, Math.ceil(this.untilMs - nowMs));
   }

@@ -1,35 +1,35 @@
 /**
- * What a node tells of the learners that it feeds: how far each is and how fast it goes. Fed every few milliseconds with how far the
- * streams are by then. What has come to an end is told for as long as the same process life learns in another group, so that
- * the sum over a node's groups only grows.
+ * Tracks the progress and rate of the learners that this node sends to, for its reports. It is given the state of the
+ * streams every few milliseconds. A finished transfer is still reported while the same incarnation is a learner in
+ * another group, so that the sum over a node's groups only grows.
  *
- * Pure: time is an argument.
+ * It is pure: time is an argument.
  */
 import { sameMember, type ClusterMap, type GroupMember, type PartitionName } from '../cluster/map/cluster-map.js';
 
-/** Bytes of sealed segments of one partition, for one learner: kept <= done <= total. */
+/** The bytes of one partition's sealed segments for one learner; kept <= done <= total. */
 export interface TransferProgress extends PartitionName, GroupMember {
-  /** Of all that were sealed when its stream began. */
+  /** The bytes of all segments that were sealed when the stream began. */
   readonly totalBytes: number;
-  /** Of those that it has by now. */
+  /** The bytes of the segments that the learner has so far. */
   readonly doneBytes: number;
-  /** Of those that it had from before, and was not sent. */
+  /** The bytes of the segments that the learner already had and was not sent. */
   readonly keptBytes: number;
 }
 
 export interface TransferReport extends TransferProgress {
-  /** Growth of doneBytes, over about the last two seconds. */
+  /** The growth rate of `doneBytes` over about the last two seconds. */
   readonly bytesPerSecond: number;
 }
 
 interface Watched {
   progress: TransferProgress;
-  /** doneBytes at times in the last WINDOW_MS, oldest first. */
+  /** Samples of doneBytes within the last WINDOW_MS, oldest first. */
   points: { readonly atMs: number; readonly doneBytes: number }[];
 }
 
 const WINDOW_MS = 2_000;
-/** Between two points. */
+/** The interval between samples. */
 const STEP_MS = 200;
 
 export class TransferWatch {

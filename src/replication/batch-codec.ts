@@ -1,11 +1,13 @@
 /**
- * What a node says to a peer in a turn, as bytes. From cluster version 6 on its Appends are one message for all partitions, and so are its answers (I33).
+ * Encodes the messages that a node sends to a peer in one event-loop iteration. From cluster version 6 on, its Appends
+ * for all partitions form one message, and so do its replies (I33).
  *
- *   turn    := count (message | appends | answers)...      (count: of messages of message-codec.ts, and of parts)
+ *   batch   := count (message | appends | answers)...      (count: the number of message-codec.ts messages plus parts)
  *   appends := 27 parts (marks group position epoch prevIndex commitIndex [rare] [durableIndex] entries ([epoch] bytes)...)...
  *   answers := 28 parts (marks group position epoch index appliedIndex [rare] [flushedIndex] [freeBytes])...
  *
- * A part is read as the Append or the answer that it would be alone. Marks say which of the fields in brackets it has: of a log that flows, few.
+ * A part is decoded as the standalone Append or reply that it stands for. Its marks indicate which of the bracketed
+ * fields are present; in steady-state replication few are.
  */
 import { assert } from '../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../base/byte-reader.js';
@@ -16,17 +18,20 @@ import type { Append, AppendReply, DataMessage, LogEntry } from './messages.js';
 import { PRESSURES } from './node-memory.js';
 import { readBelow, readIndexAfter } from './transfer-codec.js';
 
-/** Kinds beside those of message-codec.ts. */
+/** Message kinds in addition to those of message-codec.ts. */
 const APPENDS = 27;
 const ANSWERS = 28;
 
-/** Of an Append: joinIndex, askedBytes, prevEpoch and the epochs of its entries. Of an answer: joinIndex, status and pressure. */
+/**
+ * Marks the rare fields. For an Append these are joinIndex, askedBytes, prevEpoch and the epochs of its entries. For a
+ * reply they are joinIndex, status and pressure.
+ */
 const RARE = 1;
 const WITH_DISK = 2;
-/** Of an answer: from a node with a cap, which grants only so much. */
+/** Marks a reply from a node with a memory limit, whose memory grant is finite. */
 const LIMITED = 4;
 
-/** @param joinsPartitions every node of the cluster reads `appends` and `answers` */
+/** @param joinsPartitions Whether every node of the cluster can read `appends` and `answers`. */
 export function encodeMessageBatch(
   writer: ByteWriter,
   messages: readonly DataMessage[],
@@ -51,7 +56,10 @@ export function encodeMessageBatch(
   }
 }
 
-/** Of either form. Byte strings of the messages are views of what `reader` reads from. Throws MalformedBytes. */
+/**
+ * Decodes a batch in either format. The messages' byte strings are views of the buffer of `reader`.
+ * @throws MalformedBytes
+ */
 export function decodeMessageBatch(reader: ByteReader): DataMessage[] {
   const count = reader.varint();
   const messages: DataMessage[] = [];

@@ -1,10 +1,10 @@
 /**
- * The bytes of a log entry: what one request changed in a partition's store, as location commands, and the counters of the store
- * after it. Integers are varints, tags, locations and checksums 4 bytes.
+ * Encodes a log entry: the changes that one request made to a partition's store, as location commands, and the store's
+ * counters afterwards. Integers are varints; tags, locations and checksums take 4 bytes.
  *
  *   entry    header command*
- *   header   time, keys, bytes with an expiry, large values; where keys have been flushed: 8 version; where other databases have keys:
- *            9 how many each has; where the time is ahead of the wall clock: 10 clock offset
+ *   header   time, keys, bytes with an expiry, large values; if keys have been flushed: 8 version; if other databases have keys:
+ *            9 the count of each; if the time is ahead of the wall clock: 10 clock offset
  *   open     1 segment, head
  *   put      2 to, tag, superseded records, adopted records, record
  *   move     3 to, from, tag, record
@@ -13,8 +13,8 @@
  *   release  6 segment, checksum, bytes
  *   lose     7 segment, checksum, bytes of live records, records (of size 0)
  *
- * Superseded and removed records come with tag and size, because a member that has folded a segment cannot read them there.
- * `adopted` and the fragments' version are for taking an entry back (recorded-store.ts) only.
+ * Superseded and removed records carry their tag and size, because a member that has folded a segment cannot read them
+ * from it. `adopted` and the fragments' version are needed only to roll an entry back (recorded-store.ts).
  */
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
@@ -26,7 +26,7 @@ import { RecordRefs } from '../store/segments/record.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { type Head, segmentCharge } from '../store/segments/segment.js';
 
-/** What a store counts beside its segments, after the entry: a new primary goes on with it. */
+/** The store's counters after the entry, from which a new primary continues. */
 export interface EntryHeader {
   readonly timeMs: number;
   /** How far `timeMs` is ahead of the wall clock (store/log/log-clock.ts). It is encoded only if it is not 0. */
@@ -34,23 +34,26 @@ export interface EntryHeader {
   readonly keys: number;
   readonly expiringBytes: number;
   readonly largeValues: number;
-  /** Keys whose value has a lower version are over; 0: none is. */
+  /** Keys whose value has a lower version have been flushed. 0 means that none has. */
   readonly liveFrom: number;
-  /** Of `keys`, those of other databases. */
+  /** The part of `keys` that belongs to other databases. */
   readonly marked: MarkedCounts;
 }
 
-/** Is told the commands of an entry in their order. All arguments are borrowed for the call. */
+/** Receives the commands of an entry in order. All arguments are borrowed for the call. */
 export interface EntryVisitor {
   open(segment: number, head: Head): void;
-  /** `adopted`: the fragments that this record, a head, makes visible. */
+  /** `adopted` lists the fragments that this record, if it is a head, makes visible. */
   put(to: Location, tag: number, supersedes: RecordRefs, record: Uint8Array, adopted: RecordRefs): void;
   move(to: Location, from: Location, tag: number, record: Uint8Array): void;
-  /** `fragmentsOf`: 0, or the version of the fragments that these are and that never got a head. */
+  /** `fragmentsOf` is the records' version if they are fragments that never got a head, and otherwise 0. */
   remove(records: RecordRefs, reason: RemoveReason, fragmentsOf: number): void;
   seal(segment: number, length: number, checksum: number, serial: number): void;
   release(segment: number, checksum: number, bytes: Uint8Array): void;
-  /** Nobody has the bytes of the segment any more; `records` are all that the index had in it, `liveBytes` what they took. */
+  /**
+   * No node has the segment's bytes any more. `records` are all the records that the index had in it, and `liveBytes`
+   * is their size.
+   */
   lose(segment: number, checksum: number, liveBytes: number, records: RecordRefs): void;
 }
 
@@ -71,14 +74,14 @@ const REMOVE = 4;
 const SEAL = 5;
 const RELEASE = 6;
 const LOSE = 7;
-/** In the header. */
+/** The markers of the optional header fields. */
 const LIVE_FROM = 8;
 const MARKED = 9;
 const CLOCK_OFFSET = 10;
 const HEADS: readonly Head[] = ['write', 'move'];
 const REASONS: readonly RemoveReason[] = ['delete', 'expire', 'evict'];
 
-/** The header that an entry would have now. */
+/** Returns the header that an entry would have now. */
 export function headerOf(store: SegmentStore): EntryHeader {
   const { clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked } = store.counters;
   return { timeMs: clockMs, clockOffsetMs, keys, expiringBytes, largeValues, liveFrom, marked };
@@ -100,7 +103,7 @@ function writeHeader(writer: ByteWriter, header: EntryHeader): ByteWriter {
   return writer;
 }
 
-/** Reads the header of an entry, or a header alone. */
+/** Reads the header of an entry, or a standalone header. */
 export function decodeHeader(bytes: Uint8Array): EntryHeader {
   return readHeader(new ByteReader(bytes));
 }
@@ -139,7 +142,7 @@ export class EntryWriter implements EntryVisitor {
     this.buffers = buffers;
   }
 
-  /** Bytes of the commands so far. */
+  /** The encoded size of the commands so far. */
   get length(): number {
     return this.writer.length;
   }
@@ -177,7 +180,7 @@ export class EntryWriter implements EntryVisitor {
     this.refs(records);
   }
 
-  /** The entry, which is the caller's; the writer is empty afterwards. */
+  /** Returns the entry, which the caller then owns, and empties the writer. */
   finish(header: EntryHeader): Uint8Array {
     const { length } = writeHeader(this.header, header);
     const entry = this.header.moveTo(this.buffers.take(length + this.writer.length), 0);
@@ -195,14 +198,17 @@ export class EntryWriter implements EntryVisitor {
   }
 }
 
-/** Lists that visitors are lent. Whoever visits many entries keeps them, and none of his visitors visits another entry. */
+/**
+ * Reusable lists that are lent to visitors. A caller that visits many entries keeps one instance, and its visitors must
+ * not visit another entry.
+ */
 export class VisitLists {
   readonly refs = new RecordRefs();
   readonly adopted = new RecordRefs();
 }
 
 /**
- * Calls `visitor` for each command of an entry whose kind it wants to know of. Returns the header.
+ * Calls `visitor` for each of the entry's commands that it has a method for. Returns the header.
  * @throws MalformedBytes
  */
 export function visitEntry(
@@ -283,17 +289,17 @@ function oneOf<T>(list: readonly T[], index: number): T {
   return found;
 }
 
-/** The objects of an entry in a log. */
+/** The memory overhead of the objects of one log entry. */
 export const LOG_ENTRY_BYTES = 256;
-/** An entry of the index, with the pages that it may make necessary. */
+/** The memory cost of an index entry, including the pages that it may require. */
 export const INDEX_ENTRY_BYTES = 24;
 
 /**
- * What an entry of a partition's log may cost a member in memory, at most, from when it is taken in on: a function of its bytes,
- * so that a primary and the members that have promised it memory count alike (`MemoryGrant`).
+ * Returns an upper bound on the memory that a log entry costs a member once accepted. It depends only on the entry's
+ * bytes, so that a primary and the members that have granted it memory count identically (`MemoryGrant`).
  *
- * An opened segment costs its full size at once, though it grows in steps; whatever becomes of it then is paid for: as it is
- * sealed, a parity shard takes the place of its raw bytes.
+ * An opened segment is charged its full size immediately, although it grows in steps. That covers whatever happens to
+ * it later: when it is sealed, a parity shard replaces its raw bytes.
  * @throws MalformedBytes
  */
 export function costOfEntry(bytes: Uint8Array, layout: SegmentLayout): number {

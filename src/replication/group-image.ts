@@ -1,6 +1,7 @@
 /**
- * All that a node held of one group when it was stopped, taken out of its roles: what is written to its disk (image-codec.ts), and what the next
- * process has until the map says what that is good for (docs/internals/replication.md, I29). An image owns the memory in it.
+ * Defines a group image: everything that a node held of one group when it was stopped, detached from its roles. The
+ * image is written to disk (image-codec.ts), and the next process holds it until the map decides how it can be used
+ * (docs/internals/replication.md, I29). An image owns its memory.
  */
 import type { ClusterId, Incarnation, NodeId } from '../base/ids.js';
 import { formerMember, type Group, type GroupMember, shardPositionOf } from '../cluster/map/cluster-map.js';
@@ -11,62 +12,68 @@ import type { LogEntry } from './messages.js';
 import type { LooseShards } from './parity-shards.js';
 import type { SegmentCandidates } from './reusable-segments.js';
 
-/** As a backup has it. */
+/** A partition's state, in the form in which a replica holds it. */
 export interface PartitionImage {
   readonly position: number;
   /** The state at `appliedIndex`. */
   readonly store: PartitionStore;
   readonly appliedIndex: number;
-  /** Of the entry at `appliedIndex`. */
+  /** The epoch of the entry at `appliedIndex`. */
   readonly appliedEpoch: number;
   readonly header: EntryHeader;
-  /** Behind it. They may have been acknowledged, and be committed. */
+  /** The entries after `appliedIndex`. They may have been acknowledged and committed. */
   readonly entries: readonly LogEntry[];
 }
 
-/** What the roles in a group leave. */
+/** The state that a node's roles in a group leave behind. */
 export interface GroupHoldings {
   readonly group: number;
   readonly place: number;
-  /** Of the group, then. */
+  /** The group's log starts at that time. */
   readonly logStarts: readonly number[];
-  /** Of which this is all that they have acknowledged. None: there are only bytes, which a learner need not be sent. */
+  /**
+   * The incarnations for which this image has everything that they acknowledged. If empty, the image holds only bytes
+   * that a learner need not be sent.
+   */
   readonly lives: readonly Incarnation[];
-  /** The node had handed the group over, so k others were in sync without it (I35). */
+  /** Whether the node had handed the group over, so that k other nodes were in sync without it (I35). */
   readonly hasDeparted?: boolean;
   readonly partitions: readonly PartitionImage[];
   readonly parity: LooseShards;
   readonly kept: SegmentCandidates;
 }
 
-/** Whose place an image is of. */
+/** Identifies the node and shard position that an image belongs to. */
 export interface ImageHead extends Pick<GroupHoldings, 'group' | 'place' | 'logStarts'> {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
-  /** Up to which the map was applied: maps before it are history, which a node goes through when it starts. */
+  /** The index up to which the map was applied. Earlier maps are history that a node replays at startup. */
   readonly mapIndex: number;
 }
 
-/** By which the journal says where among its records an image was cut. */
+/** The name by which the journal marks the point among its records at which an image was taken. */
 export interface CutName {
   readonly life: number;
   readonly serial: number;
 }
 
 export interface GroupImage extends GroupHoldings, ImageHead {
-  /** Of one that was cut while its node ran. Its file names no lives: the journal does. */
+  /** Set for an image that was taken while its node was running. Its file lists no incarnations; the journal does. */
   readonly cut?: CutName | undefined;
 }
 
-/** What a node holds of a group while it runs, all of it committed. Borrowed for the turn. */
+/** A running node's state of a group, all of it committed. It is borrowed for the current event-loop iteration. */
 export type LiveHoldings = Pick<GroupHoldings, 'partitions' | 'parity'>;
 
-/** Data positions that the holder of a place is a member of. */
+/** Returns the data positions of the partitions of which the holder of a shard position is a member. */
 export function heldPositions({ place, logStarts }: Pick<ImageHead, 'place' | 'logStarts'>): readonly number[] {
   return place < logStarts.length ? [place] : logStarts.map((_, position) => position);
 }
 
-/** Whether it is still open if `self` will go on with a life of the image. @param group as of `mapIndex` */
+/**
+ * Returns whether it is still undecided if `self` will resume one of the image's incarnations.
+ * @param group The group as of `mapIndex`.
+ */
 export function isUndecided(image: GroupImage, group: Group, mapIndex: number, self: GroupMember): boolean {
   // A learner may have been declared, and be promoted after its end.
   const named = [...group.inSync, ...group.joining].find(({ nodeId }) => nodeId === self.nodeId)?.incarnation;
@@ -75,22 +82,28 @@ export function isUndecided(image: GroupImage, group: Group, mapIndex: number, s
   return mapIndex < image.mapIndex || image.lives.some((life) => candidates.includes(life));
 }
 
-/** Returns the name by which a journal refers to the image. A shutdown image has the last of its lives, and serial 0 (I36). */
+/**
+ * Returns the name by which a journal refers to the image. A shutdown image is named by its last incarnation and serial
+ * 0 (I36).
+ */
 export function nameOf({ cut, lives }: GroupImage): CutName {
   return cut ?? { life: lives.at(-1) ?? 0, serial: 0 };
 }
 
-/** Whether it is of the place that its node has now, and of nothing that has begun empty since. */
+/**
+ * Returns whether the image is for its node's current shard position, and none of its partitions has restarted empty
+ * since.
+ */
 export function fitsPosition(image: GroupImage, group: Group): boolean {
   return shardPositionOf(group, image.nodeId) === image.place && !hasRestartedEmpty(image, group);
 }
 
-/** Whether a partition in the image has started empty since the image was cut. */
+/** Returns whether a partition in the image has restarted empty since the image was taken. */
 export function hasRestartedEmpty(image: ImageHead, group: Group): boolean {
   return heldPositions(image).some((position) => group.logStarts[position] !== image.logStarts[position]);
 }
 
-/** Memory that is in it. */
+/** Returns the memory that the image holds. */
 export function heldBytesOf({ partitions, parity, kept }: GroupHoldings): number {
   let bytes = kept.heldBytes;
   for (const { block } of parity.shards) bytes += block.bytes.length;
@@ -101,7 +114,7 @@ export function heldBytesOf({ partitions, parity, kept }: GroupHoldings): number
   return bytes;
 }
 
-/** Gives its memory back. */
+/** Frees the image's memory. */
 export function discard(
   { partitions, parity, kept }: Pick<GroupHoldings, 'partitions' | 'parity' | 'kept'>,
   pool: SlabPool,

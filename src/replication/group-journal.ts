@@ -1,16 +1,21 @@
 /**
- * What the roles in a group know of the journal of their node (docs/internals/replication.md, I31 and I32). Whoever writes it is not pure, and stands behind
- * these (actors/ecc/disk/).
+ * The interface through which the roles in a group use their node's journal (docs/internals/replication.md, I31 and
+ * I32). The impure implementation is in actors/ecc/disk/.
  */
 import type { PartitionLog } from './partition-log.js';
 
 export interface GroupJournal {
-  /** Before anything is appended to it. @param isInherited else the partition begins empty */
+  /**
+   * Registers a log before anything is appended to it.
+   * @param isInherited Whether it is resumed from an image. Otherwise the partition starts empty.
+   */
   onLog(position: number, log: PartitionLog, isInherited: boolean): void;
-  /** What was held of the group is given up. */
+  /** Called when the node discards its state of the group. */
   onLaidDown(): void;
-  /** Whether a learner that has everything may say so: its disk has it too, or promises nothing. */
+  /**
+   * Whether a fully resynced learner may report completion, because its disk has the data too or guarantees nothing.
+   */
   readonly mayComplete: boolean;
-  /** Set while primaries take no changes, so that an image can be cut of what is committed. */
+  /** Set while the primaries accept no changes, so that an image of the committed state can be taken. */
   readonly restsSinceMs: number | undefined;
 }

@@ -1,10 +1,11 @@
 /**
- * This node's part in one group: which partitions it holds, in which role, and the parity shards if it has a parity position.
- * Roles follow from the cluster map alone (cluster-map.ts, group-roles.ts); this is what the shell talks to.
+ * This node's part in one group: the partitions that it holds, its role in each, and the parity shards if it has a
+ * parity position. Roles follow from the cluster map alone (cluster-map.ts, group-roles.ts). This class is the shell's
+ * entry point.
  *
- * State: by data position nothing, a Receiver (backup or learner) or a Primary, over one PartitionState. Messages: those of
- * messages.ts that name a partition; what is misdirected is told and dropped.
- * Pure: time is an argument, and what is to be done is asked of the port.
+ * Its state per data position is nothing, a Receiver (replica or learner) or a Primary, each over one PartitionState.
+ * It handles the messages of messages.ts that name a partition, and reports and drops misdirected ones. It is pure:
+ * time is an argument, and effects go through the port.
  */
 import { assertNever } from '../base/assert.js';
 import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
@@ -26,8 +27,9 @@ export class GroupReplica {
   private readonly roles: GroupRoles;
   private letGoEpoch = 0;
   /**
-   * By position, the opening Append of an epoch that the map here has not come to: refused, and looked at again when it has, so that
-   * the primary need not send it once more before it can serve. As if it had been under way for longer.
+   * The opening Append of an epoch that the local map has not reached, by position. It is rejected, and reprocessed
+   * once the map catches up, so that the primary need not resend it before it can serve. This is equivalent to a longer
+   * network delay.
    */
   private readonly early = new Map<number, { readonly from: GroupMember; readonly append: Append }>();
 
@@ -37,7 +39,7 @@ export class GroupReplica {
     this.roles = new GroupRoles({ ...parts, inherited }, group);
   }
 
-  /** At a parity position. */
+  /** The parity shards, if this node has a parity position. */
   get parity(): ParityShards | undefined {
     this.roles.sums.forget();
     return this.roles.parity;
@@ -51,7 +53,7 @@ export class GroupReplica {
     return this.roles.isInSync;
   }
 
-  /** `flush` has nothing to do, and `report` nothing new to say, until something happens. */
+  /** Whether `flush` has nothing to do and `report` nothing new to report until the next input. */
   get isAtRest(): boolean {
     return (
       this.roles.joinIndex === 0 &&
@@ -60,31 +62,31 @@ export class GroupReplica {
     );
   }
 
-  /** Whether a primary here has entries that wait until the former members of the group are forgotten (I35). */
+  /** Whether a local primary has entries that cannot commit until the group's former members are forgotten (I35). */
   get waitsToCommit(): boolean {
     return this.group.former !== undefined && this.roles.primaries.some(({ waitsToCommit }) => waitsToCommit);
   }
 
-  /** The partition that this node leads, if it does. */
+  /** Returns the partition's primary, if this node has that role. */
   primary(position: number): Primary | undefined {
     const holding = this.roles.holdings[position];
     return holding?.role === 'primary' ? holding.primary : undefined;
   }
 
-  /** What this node holds of a partition, in whatever role. */
+  /** Returns this node's state of a partition, in any role. */
   state(position: number): PartitionState | undefined {
     this.roles.sums.forget();
     return this.roles.state(position);
   }
 
-  /** Somebody has changed a store that he was given before this turn. */
+  /** Reports that a caller has changed a store that it obtained before this event-loop iteration. */
   onStoreChanged(): void {
     this.roles.sums.forget();
   }
 
   // ------------------------------------------------------------------ inputs
 
-  /** The map has changed. `group` is the same group, at a newer map index. */
+  /** Applies a map change. `group` is the same group at a newer map index. */
   onMap(group: Group): void {
     if (group === this.group) return;
     this.roles.sums.begin();
@@ -94,23 +96,26 @@ export class GroupReplica {
     this.roles.sums.end();
   }
 
-  /** The map gives this node no place in the group any more. The replica is not used again: another place means another one. */
+  /**
+   * Closes the replica when the map gives this node no shard position in the group. It is never reused: a new position
+   * gets a new replica.
+   */
   close(): void {
     this.roles.close();
   }
 
-  /** The process ends: hands over all that is here. The replica is not used again. */
+  /** Hands over all state when the process exits. The replica is not used afterwards. */
   exportImages(): GroupHoldings {
     this.roles.sums.forget();
     return this.roles.exportImages();
   }
 
-  /** For an image; see GroupRoles. */
+  /** Returns the state to put in an image; see GroupRoles. */
   liveHoldings(): ReturnType<GroupRoles['liveHoldings']> {
     return this.roles.liveHoldings();
   }
 
-  /** The journal has more of the group, or is not waited for any more. */
+  /** Called when the journal has flushed more of the group, or is no longer waited for. */
   onFlushed(): void {
     this.roles.sums.begin();
     for (const primary of this.roles.primaries) primary.onFlushed();
@@ -118,7 +123,7 @@ export class GroupReplica {
     this.roles.sums.end();
   }
 
-  /** This node answers nothing for the partitions of the group until it applies an epoch above `epoch`. */
+  /** Stops serving the group's partitions until this node applies an epoch above `epoch`. */
   letGo(epoch: number): void {
     if (epoch !== this.group.epoch) return;
     this.letGoEpoch = epoch;
@@ -126,7 +131,7 @@ export class GroupReplica {
     this.deps.port.onRolesChanged();
   }
 
-  /** A connection to `peer` stands: what was sent over an earlier one may be lost. */
+  /** Called when a connection to `peer` is established. Messages sent on an earlier one may be lost. */
   onConnected(peer: GroupMember): void {
     this.roles.sums.begin();
     for (const primary of this.roles.primaries) primary.onConnected(peer);
@@ -139,7 +144,7 @@ export class GroupReplica {
     this.roles.sums.end();
   }
 
-  /** `peer` has another connection to this node, or none any more. */
+  /** Called when the connection from `peer` to this node is replaced or lost. */
   onIncoming(peer: GroupMember): void {
     this.roles.sums.begin();
     for (const receiver of this.roles.receivers()) receiver.onIncoming(peer);
@@ -191,7 +196,10 @@ export class GroupReplica {
     }
   }
 
-  /** Sends what there is to send. To be called when a turn's messages and requests are done, and every few milliseconds. */
+  /**
+   * Sends all pending output. Call it after the messages and requests of an event-loop iteration, and every few
+   * milliseconds.
+   */
   flush(nowMs: number): void {
     if (this.roles.primaries.length === 0) return;
     this.roles.sums.begin();
@@ -201,7 +209,9 @@ export class GroupReplica {
 
   // ------------------------------------------------------------------ shards that are wrong
 
-  /** The parity shard of a stripe here is wrong: it is begun anew with what is here; `parity.owed()` says what it lacks. */
+  /**
+   * Recreates a stripe's corrupt parity shard from the local segments. `parity.owed()` lists those that it still lacks.
+   */
   resetShard(stripe: number): void {
     this.roles.sums.begin();
     this.roles.resetShard(stripe);
@@ -234,22 +244,25 @@ export class GroupReplica {
     };
   }
 
-  /** Learners of the partitions that this node leads. */
+  /** Returns the progress of the learners of the partitions of which this node is primary. */
   transfers(): readonly LearnerProgress[] {
     return this.roles.primaries.flatMap((primary) => [...primary.transfers()]);
   }
 
-  /** This node has broken off learning because its memory cannot hold what is to come. */
+  /** Whether this node has aborted its resync because the remaining data does not fit in memory. */
   get lacksMemory(): boolean {
     return [...this.roles.receivers()].some(({ lacksMemory }) => lacksMemory);
   }
 
-  /** Raw segments that are kept from before this node left the group, and no role's. */
+  /** The bytes of raw segments retained from before this node left the group, which belong to no role. */
   get candidateBytes(): number {
     return this.roles.candidateBytes;
   }
 
-  /** Memory is short: gives up what this node, being out of the group, holds only to be spared a transfer. */
+  /**
+   * Frees the data that this node, being out of the group, retains only to avoid a transfer. Called when memory is
+   * short.
+   */
   giveBackKept(): void {
     this.roles.sums.begin();
     this.roles.giveBackKept();
@@ -257,8 +270,9 @@ export class GroupReplica {
   }
 
   /**
-   * All that is here of one stripe, for a rebuild elsewhere. Of a node that is out of sync, too: nobody counts on it, and it may be old, but
-   * each shard is what its checksums say. Borrowed: to be copied before anything else happens.
+   * Returns all local shards of one stripe, for a rebuild on another node. An out-of-sync node supplies them too:
+   * nothing relies on them and they may be stale, but each shard is identified by its checksums. The bytes are borrowed
+   * and must be copied before anything else runs.
    */
   shardsOf(stripe: number): Shards {
     const data: DataShard[] = [];
@@ -298,7 +312,7 @@ export class GroupReplica {
     }
   }
 
-  /** The sender's map has this node in another role: one of both is behind. */
+  /** The sender's map gives this node another role, so one of the two maps is behind. */
   private replyNotYet(from: GroupMember, message: Extract<DataMessage, { type: 'append' }>): void {
     const { group, position, epoch, joinIndex, prevIndex } = message;
     const status = epoch < this.group.epoch ? 'stale' : 'not-yet';

@@ -1,10 +1,11 @@
 /**
- * The roles of this node in one group, as the cluster map gives them: takes them up and lays them down (docs/internals/replication.md).
- * Owned by GroupReplica, which feeds whoever holds a role: no request or entry comes by here.
+ * Assumes and relinquishes this node's roles in one group as the cluster map dictates (docs/internals/replication.md).
+ * GroupReplica owns it and feeds the role objects directly, so no request or entry passes through here.
  *
- * I11: a role with data in it is taken up from data only: by a backup, by a complete learner, by the heir of one of them (I29), or where the group begins empty. A
- * primary is never a learner. A node that is out of the group, or begins to learn once more, keeps bytes that need not be sent again
- * (reusable-segments.ts), and nothing of it is known to be current.
+ * I11: a role that holds data is assumed only by a node that has the data (a replica, a complete learner, or the
+ * successor of either, I29), or when the group starts empty. A primary is never a learner. A node that is out of the
+ * group, or restarts its resync, keeps bytes that need not be sent again (reusable-segments.ts), but none of them is
+ * known to be current.
  */
 import { assert, assertNever } from '../base/assert.js';
 import {
@@ -43,51 +44,54 @@ export interface GroupRolesDeps {
   readonly k: number;
   readonly m: number;
   readonly hash: KeyHash;
-  /** Of (k, m). */
+  /** The codec for (k, m). */
   readonly codec: ErasureCodec;
-  /** The standard one by default. */
+  /** Defaults to the standard layout. */
   readonly layout?: SegmentLayout;
-  /** For layouts of small segments, in tests. */
+  /** The key size limit for layouts with small segments, in tests. */
   readonly maxKeyBytes?: number;
-  /** Of the node: what it holds and may still take. */
+  /** The node's memory accounting: what it holds and may still allocate. */
   readonly memory: NodeMemory;
-  /** Knows with what values are packed; by default none is. */
+  /** The packer, which knows the compression dictionaries. By default no value is compressed. */
   readonly packer?: ValuePacker;
-  /** Of all groups of this node together; without a limit by default. */
+  /** The transfer rate limiter shared by all groups of this node. Unlimited by default. */
   readonly pace?: TransferPace;
-  /** What an earlier life has left of this place. Its memory is taken over. */
+  /** The data that an earlier incarnation left for this shard position. Ownership of its memory is taken over. */
   readonly inherited?: GroupHoldings | undefined;
-  /** Undefined: the node never has one. */
+  /** Undefined if the node never has a journal. */
   readonly journal?: GroupJournal | undefined;
   readonly port: GroupPort;
 }
 
-/** One partition here. */
+/** This node's role and state for one partition. */
 export type Holding =
   | { readonly role: 'primary'; readonly primary: Primary; readonly state: PartitionState }
   | { readonly role: 'receiver'; readonly receiver: Receiver };
 
 export class GroupRoles {
-  /** At a parity position. */
+  /** Set at a parity position. */
   readonly parity: ParityShards | undefined;
   readonly sums = new KeptSums(() => this.countMemory());
-  /** Among the holdings. */
+  /** The primaries among the holdings. */
   primaries: readonly Primary[] = [];
   private readonly deps: GroupRolesDeps;
   private group: Group;
-  /** By data position. Only read by others. */
+  /** The holdings by data position. Read-only for other classes. */
   readonly holdings: (Holding | undefined)[];
   private readonly folds: readonly (ParityFolds | undefined)[];
-  /** At a parity position. */
+  /** The parity shards, if this node has a parity position. */
   private readonly reusableShards: ReusableShards | undefined;
-  /** At a data position, of that partition. */
+  /** At a data position, the reusable segments of that partition. */
   private readonly candidates: SegmentCandidates;
-  /** Until the roles of the life that this one goes on with are taken up. */
+  /** The predecessor's partition images, kept until this incarnation has taken up its roles. */
   private inherited: readonly PartitionImage[] = [];
   private attempt = 0;
-  /** This node has handed over and is a former member: it keeps its state for its image, as a backup without a primary (I35). */
+  /**
+   * Set when this node has handed over and is a former member. It keeps its state for its image, as a replica without a
+   * primary (I35).
+   */
   private hasDeparted = false;
-  /** Position that this node holds, or learns for. */
+  /** The shard position that this node holds or is a learner for. */
   private readonly place: number;
 
   constructor({ inherited, ...parts }: GroupRolesDeps, group: Group) {
@@ -110,7 +114,7 @@ export class GroupRoles {
     this.inherited = [];
   }
 
-  /** Memory of the group's parity shards: blocks of the pool. */
+  /** The memory of the group's parity shards, which are blocks of the pool. */
   get parityBytes(): number {
     return this.parity?.heldBytes ?? 0;
   }
@@ -131,7 +135,7 @@ export class GroupRoles {
     return { heldBytes, promisedBytes };
   }
 
-  /** Raft index of the attempt to join that this node is in; 0: none. */
+  /** The Raft index of this node's current join attempt, or 0 if there is none. */
   get joinIndex(): number {
     return this.attempt;
   }
@@ -140,12 +144,12 @@ export class GroupRoles {
     return this.group.inSync.some((member) => sameMember(member, this.deps.self));
   }
 
-  /** Memory of what is kept for the next attempt to learn, or for this one, beside parity shards. */
+  /** The memory retained for the current or next resync attempt, excluding parity shards. */
   get candidateBytes(): number {
     return this.candidates.heldBytes;
   }
 
-  /** A segment from before this node left the group, if it still has it raw. Borrowed. */
+  /** Returns a segment from before this node left the group, if it still has the raw bytes. They are borrowed. */
   keptShard(stripe: number): DataShard | undefined {
     const kept = this.candidates.find(stripe);
     return kept && { position: this.place, ...kept };
@@ -155,13 +159,13 @@ export class GroupRoles {
     for (const holding of this.holdings) if (holding?.role === 'receiver') yield holding.receiver;
   }
 
-  /** What this node holds of a partition, in whatever role. */
+  /** Returns this node's state of a partition, in any role. */
   state(position: number): PartitionState | undefined {
     const holding = this.holdings[position];
     return holding?.role === 'primary' ? holding.state : holding?.receiver.state;
   }
 
-  /** The shard of a stripe is wrong: begins it anew with what is here raw. The rest is owed. */
+  /** Recreates a stripe's corrupt parity shard from the local raw segments. The remaining segments are owed. */
   resetShard(number: number): void {
     this.parity?.reset(number);
     for (let position = 0; position < this.deps.k; position++) {
@@ -170,7 +174,7 @@ export class GroupRoles {
     }
   }
 
-  /** Takes up and lays down what the group's map says by now. */
+  /** Assumes and relinquishes roles according to the group's current map. */
   take(group: Group): void {
     const hasRestartedEmpty = this.restartsEmpty(group);
     const hasLost = group.lossGeneration !== this.group.lossGeneration;
@@ -198,12 +202,12 @@ export class GroupRoles {
     this.deps.port.onRolesChanged();
   }
 
-  /** Gives memory back that this node, while it has no part in the group, holds only to be spared a transfer. */
+  /** Frees the memory that this node, while out of the group, retains only to avoid a transfer. */
   giveBackKept(): void {
     if (!this.isInSync && !this.hasDeparted && this.attempt === 0) this.giveUpKept();
   }
 
-  /** The process ends, and acknowledges nothing any more: all roles are laid down, and what they had is handed over. */
+  /** Relinquishes all roles and hands over their state. Called when the process exits and acknowledges nothing more. */
   exportImages(): GroupHoldings {
     if ([...this.receivers()].some(({ isComplete }) => !isComplete)) this.layDown();
     const partitions = this.holdings.flatMap((_, position) => this.takeOut(position) ?? []);
@@ -224,7 +228,10 @@ export class GroupRoles {
     return imageOfState(position, state);
   }
 
-  /** `changing`: a primary has changes that are not committed. Undefined: something is not here, or not yet. */
+  /**
+   * Returns the committed state for an image. Returns `changing` if a primary has uncommitted changes, and undefined if
+   * some state is missing or has not arrived yet.
+   */
   liveHoldings(): LiveHoldings | 'changing' | undefined {
     const partitions: PartitionImage[] = [];
     for (const position of heldPositions({ place: this.place, logStarts: this.group.logStarts })) {
@@ -237,22 +244,23 @@ export class GroupRoles {
     return { partitions, parity: this.parity?.all() ?? { shards: [], owed: [] } };
   }
 
-  /** Its state becomes that of a backup. */
+  /** Turns the primary's state into that of a replica. */
   private resign(position: number, { primary, state }: Extract<Holding, { role: 'primary' }>): void {
     primary.resign();
     // What an acting primary has kept raw beside its parity shard was a cache.
     this.folds[position]?.dropSealedBytes(state.store);
   }
 
-  /** This node holds no place of the group any more, and nothing of it. */
+  /** Closes the roles when this node holds neither a shard position nor any data of the group. */
   close(): void {
     assert(shardPositionOf(this.group, this.deps.self.nodeId) < 0, 'who has a place in a group has a part in it');
     this.deps.memory.leave(this);
   }
 
   /**
-   * Whether a partition that this node may hold something of has begun empty since. Where it lies between the two maps does not matter: a
-   * survivor's own partition never begins empty, and no survivor has a parity position of a group in which one does.
+   * Returns whether a partition of which this node may hold data has restarted empty since the last map. It does not
+   * matter when between the two maps that happened: a survivor's own partition never restarts empty, and no survivor
+   * has a parity position in a group in which one does.
    */
   private restartsEmpty(group: Group): boolean {
     const place = shardPositionOf(group, this.deps.self.nodeId);
@@ -354,7 +362,7 @@ export class GroupRoles {
     else for (const { store } of partitions) this.keepBytesOf(store);
   }
 
-  /** Of a life that is in sync without having learnt. */
+  /** Returns the initial state for an incarnation that is in sync without having been a learner. */
   private firstState(position: number): PartitionState {
     const image = this.inherited.find((partition) => partition.position === position);
     const state = image === undefined ? this.emptyState(position) : this.stateOf(image);
@@ -369,7 +377,7 @@ export class GroupRoles {
     return { store, log, appliedIndex, header };
   }
 
-  /** Only where the partition itself begins empty. */
+  /** Used only when the partition itself starts empty. */
   private emptyState(position: number): PartitionState {
     const logStart = this.group.logStarts[position];
     assert(logStart !== undefined, 'the log of every partition begins somewhere');
@@ -396,7 +404,7 @@ export class GroupRoles {
     return this.reusableShards?.at(position) ?? this.candidates;
   }
 
-  /** Every role, and all that is known; bytes are kept. */
+  /** Releases every role and all state, but keeps the bytes. */
   private layDown(): void {
     this.attempt = 0;
     for (let position = 0; position < this.deps.k; position++) this.drop(position);

@@ -1,15 +1,17 @@
 /**
- * The image of a group as a file. On disk, so a change takes a new format number. Integers are varints; a list is its length and its items.
+ * Encodes a group image as a file. This is an on-disk format, so any change needs a new format number. Integers are
+ * varints, and a list is its length followed by its items.
  *
  *   file      := frame(head) partition* frame(contents) block*
- *   frame     := length(4 bytes) hash(4 bytes) payload, filled up to a multiple of 8
+ *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
  *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* (cutLife cutSerial)? numberOfPartitions
- *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte))*        as a learner is sent them (transfer-codec.ts); facts of each sealed segment
+ *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte))*        as sent to a learner (transfer-codec.ts); facts of each sealed segment
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
  *   block     := the bytes of each raw segment, each kept one and each shard, in that order
  *
- * Frames say what there is, and a file is worth nothing without one of them. Blocks are nearly all of it, and each stands for itself: one that is
- * damaged or cut off is left out, and is had from parity like one that has gone bad in memory.
+ * The frames hold the metadata, and the file is unusable if one of them is lost. Blocks make up nearly all of the file
+ * and are independent: a damaged or truncated block is skipped, and is rebuilt from parity like one corrupted in
+ * memory.
  */
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
@@ -39,22 +41,25 @@ import { readBegin, readFacts, readList, writeBegin, writeFacts } from './transf
 import { openImages } from './transfer-stream.js';
 
 const FORMAT = 1;
-/** Has the same layout, and says that the node had handed the group over. It is written from cluster version 7 on. */
+/**
+ * A format with the same layout, which indicates that the node had handed the group over. It is written from cluster
+ * version 7 on.
+ */
 const FORMAT_OF_DEPARTED = 2;
 const FRAME_HEAD_BYTES = 8;
 
-/** Bytes that are looked at when their turn has come. */
+/** Bytes that are accessed lazily, when they are about to be written. */
 type Later = Pick<Loan, 'bytes'>;
 
 interface Contents {
-  /** Of raw segments, in the order of their frames. */
+  /** The blocks of the raw segments, in the order of their frames. */
   readonly blocks: Later[];
   readonly kept: readonly KeptSegment[];
   readonly shards: readonly (Omit<LooseShard, 'block'> & { readonly block: Later })[];
   readonly owed: readonly OwedSegment[];
 }
 
-/** The pieces of the file, in order. Blocks are views of the image's memory. */
+/** Yields the pieces of the file in order. Blocks are views of the image's memory. */
 export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
   const { group, partitions, parity, kept } = image;
   yield headFrame(image, partitions.length);
@@ -65,15 +70,18 @@ export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
 }
 
 export interface ImageCut {
-  /** Of the file, in order. Each is borrowed for the turn in which it is taken. */
+  /** The pieces of the file, in order. Each is borrowed for the event-loop iteration in which it is taken. */
   readonly pieces: Iterable<Uint8Array>;
-  /** Some segments or shards are not in it, since they were not here. */
+  /** Whether the image lacks some segments or shards because they were not available locally. */
   readonly isLacking: boolean;
-  /** No more pieces are taken. */
+  /** Signals that no more pieces will be taken. */
   end(): void;
 }
 
-/** The image of what goes on changing. All but the blocks is copied at once; these are copied only where they change before they are taken. */
+/**
+ * Takes an image of state that keeps changing. Everything but the blocks is copied immediately. A block is copied only
+ * if it changes before it is taken (copy-on-write).
+ */
 export function cutImage(head: ImageHead, cut: CutName, holdings: LiveHoldings): ImageCut {
   const { partitions, parity } = holdings;
   const frames = [headFrame({ ...head, lives: [], cut }, partitions.length)];
@@ -94,7 +102,7 @@ export function cutImage(head: ImageHead, cut: CutName, holdings: LiveHoldings):
   return { pieces: pieces(), isLacking: isLacking(head, holdings), end };
 }
 
-/** Whether bytes are missing that belong to the place. */
+/** Returns whether bytes that belong to the shard position are missing. */
 export function isLacking({ place, logStarts }: ImageHead, { partitions, parity }: LiveHoldings): boolean {
   if (place >= logStarts.length) return parity.owed.length > 0;
   return partitions.some(({ store }) => store.table.droppedCount > 0);
@@ -107,7 +115,7 @@ export function writeHead(writer: ByteWriter, head: ImageHead): void {
   writeList(writer, head.logStarts, (index) => writer.varint(index));
 }
 
-/** Throws MalformedBytes. */
+/** @throws MalformedBytes */
 export function readHead(reader: ByteReader): ImageHead {
   const clusterId = new TextDecoder().decode(reader.lengthAndBytes());
   if (!isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
@@ -155,7 +163,7 @@ function* encodeContents({ blocks, kept, ...parity }: Contents): Generator<Uint8
   for (const block of [...blocks, ...kept, ...parity.shards.map((shard) => shard.block)]) yield block.bytes;
 }
 
-/** @param keep is asked for each raw segment; false: its bytes are left out */
+/** @param keep Called for each raw segment. If it returns false, the segment's bytes are omitted. */
 function* encodePartition(
   group: number,
   partition: PartitionImage,
@@ -188,7 +196,10 @@ function* encodePartition(
   }
 }
 
-/** Tags and locations out of the index, which has them also of segments whose bytes are elsewhere. A counting sort. */
+/**
+ * Groups the records' tags and locations by segment with a counting sort. They come from the index, which also covers
+ * segments whose bytes are not local.
+ */
 function recordsBySegment({ index, table }: PartitionStore): (number: number) => Int32Array {
   const cursor = new IndexCursor();
   const starts = new Uint32Array(table.limit + 1);
@@ -219,10 +230,10 @@ function frame(write: (writer: ByteWriter) => void): Uint8Array {
   return bytes;
 }
 
-/** A file that is read from its beginning to its end. */
+/** A file that is read sequentially. */
 export interface ImageSource {
   readonly leftBytes: number;
-  /** Goes on by the length of `target`. False: those bytes are not to be had. */
+  /** Fills `target` and advances by its length. Returns false if those bytes cannot be read. */
   readInto(target: Uint8Array): boolean;
 }
 
@@ -232,13 +243,19 @@ export interface ImageMemory {
 }
 
 export interface ReadImage extends GroupImage {
-  /** Blocks that were left out. */
+  /** The number of blocks that were skipped. */
   readonly damaged: number;
-  /** Of one that the journal speaks for. `partial`: those of its lives that may have acknowledged more than it has. */
+  /**
+   * Set if the journal covers the image. `partial` lists its incarnations that may have acknowledged more than it
+   * contains.
+   */
   readonly journal?: { readonly partial: readonly Incarnation[] };
 }
 
-/** Yields after each segment. Throws MalformedBytes, having given back what it took. */
+/**
+ * Decodes an image, yielding after each segment.
+ * @throws MalformedBytes after freeing the memory that it allocated.
+ */
 export function* decodeImage(source: ImageSource, memory: ImageMemory): Generator<void, ReadImage> {
   const reader = new ImageReader(source, memory);
   try {
@@ -256,7 +273,7 @@ class ImageReader {
   private readonly source: ImageSource;
   private readonly memory: ImageMemory;
   private readonly scratch: Uint8Array;
-  /** What reads each block that the frames have named, in order. */
+  /** A reader for each block that the frames have announced, in order. */
   private readonly blocks: (() => void)[] = [];
   private damaged = 0;
 

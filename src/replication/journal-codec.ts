@@ -1,18 +1,20 @@
 /**
- * A file of the journal of a node in ecc mode: what it has taken into its logs since the images of its groups were cut. On disk, so a change takes a
- * new format number. Integers are varints; a list is its length and its items.
+ * Encodes a journal file of a node in ecc mode. The journal holds what the node has appended to its logs since the
+ * images of its groups were taken. This is an on-disk format, so any change needs a new format number. Integers are
+ * varints, and a list is its length followed by its items.
  *
- *   file    := frame* zeros                                      a frame for each flush
- *   frame   := offset(4 bytes) length(4 bytes) hash(4 bytes) record*, filled up with zeros to a multiple of 4
- *   head    := 1 format(1 byte) m previousBytes                  first in each file; the length of the file before it
- *   lives   := 2 mapIndex (incarnation isWhole(1 byte))*         whose journal it is, as maps from that one on name them; the last one counts
- *   entry   := 3 group position index epoch bytes                in place of that index and all behind it
- *   durable := 4 group position index                            on the disks of all members up to here
- *   begin   := 5 clusterId nodeId mapIndex group place logStart* the group is empty here
- *   cut     := 6 group life serial                               the group is here as the image of that name has it (group-image.ts, nameOf)
- *   revoke  := 7 group                                           nothing is known of the group from here on
+ *   file    := frame* zeros                                      one frame per flush
+ *   frame   := offset(4 bytes) length(4 bytes) hash(4 bytes) record*, zero-padded to a multiple of 4
+ *   head    := 1 format(1 byte) m previousBytes                  first in each file; the length of the previous file
+ *   lives   := 2 mapIndex (incarnation isWhole(1 byte))*         the journal's owners, as named by maps from that index on; the last one counts
+ *   entry   := 3 group position index epoch bytes                replaces that index and all later ones
+ *   durable := 4 group position index                            the log is on the disks of all members up to here
+ *   begin   := 5 clusterId nodeId mapIndex group place logStart* the group is empty at this point
+ *   cut     := 6 group life serial                               the group now equals the image of that name (group-image.ts, nameOf)
+ *   revoke  := 7 group                                           the journal does not cover the group from here on
  *
- * A frame is written when the one before it is flushed. So one that is wrong is the torn end of the file, unless a right one follows.
+ * A frame is written only after the previous one is flushed. An invalid frame is therefore the torn end of the file,
+ * unless a valid one follows it.
  */
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import type { ByteWriter } from '../base/byte-writer.js';
@@ -32,7 +34,7 @@ const KINDS = { head: 1, lives: 2, entry: 3, durable: 4, begin: 5, cut: 6, revok
 
 export interface JournalIncarnation {
   readonly incarnation: Incarnation;
-  /** It has acknowledged nothing that is not flushed. */
+  /** Whether the incarnation has acknowledged nothing that is not flushed. */
   readonly isWhole: boolean;
 }
 
@@ -70,7 +72,10 @@ export function writeRecord(writer: ByteWriter, record: JournalRecord): void {
   }
 }
 
-/** Entries are views of `payload`. Throws MalformedBytes. */
+/**
+ * Yields the records of a frame. Entries are views of `payload`.
+ * @throws MalformedBytes
+ */
 export function* recordsIn(payload: Uint8Array): Generator<JournalRecord, void> {
   const reader = new ByteReader(payload);
   while ((reader.peek() ?? 0) !== 0) yield readRecord(reader);
@@ -105,7 +110,10 @@ function readRecord(reader: ByteReader): JournalRecord {
   }
 }
 
-/** Empties the writer, which has records behind FRAME_HEAD_BYTES that it has skipped. @param offset where in file number `file` the frame will lie */
+/**
+ * Completes a frame and empties the writer, which must have skipped FRAME_HEAD_BYTES before its records.
+ * @param offset The frame's offset in file number `file`.
+ */
 export function finishFrame(writer: ByteWriter, file: number, offset: number): Uint8Array {
   const bytes = writer.align(WORD_BYTES).finishView();
   const length = bytes.length - FRAME_HEAD_BYTES;
@@ -114,15 +122,15 @@ export function finishFrame(writer: ByteWriter, file: number, offset: number): U
 }
 
 export interface JournalFrames {
-  /** Views, up to the first frame that is wrong. */
+  /** Views of the payloads before the first invalid frame. */
   readonly payloads: readonly Uint8Array[];
-  /** Of those frames. */
+  /** The total size of those frames. */
   readonly wholeBytes: number;
-  /** What was flushed has gone bad. */
+  /** Whether flushed data has been corrupted. */
   readonly isDamaged: boolean;
 }
 
-/** @param bytes of file number `file`, beginning at a multiple of 4 in their buffer */
+/** @param bytes The content of file number `file`, starting at a multiple of 4 in its buffer. */
 export function framesIn(file: number, bytes: Uint8Array): JournalFrames {
   const words = new Int32Array(bytes.buffer, bytes.byteOffset, Math.floor(bytes.length / WORD_BYTES));
   const payloadAt = (offset: number): Uint8Array | undefined => {

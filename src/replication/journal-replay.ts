@@ -1,9 +1,11 @@
 /**
- * Makes of the images and the journal that a process finds on its disk what its predecessor held when it flushed last (docs/internals/replication.md, I31).
+ * Replays the journal onto the images that a process finds on its disk, to restore what its predecessor held at its
+ * last flush (docs/internals/replication.md, I31).
  *
- * The journal speaks for a group from the record that begins it, or names its image, until one revokes that or something of the journal is missing.
- * Entries are applied as far as they were on the disks of all members, and wait in the log beyond: so no member is ahead of any primary's log.
- * What the journal does not speak for any more is only bytes.
+ * The journal covers a group from the record that begins it or names its image, until a record revokes that or a part
+ * of the journal is missing. Entries are applied as far as they were on the disks of all members, and later ones stay
+ * in the log, so that no member is ahead of any primary's log. An image that the journal no longer covers serves only
+ * as reusable bytes.
  */
 import { assertNever } from '../base/assert.js';
 import { MalformedBytes } from '../base/byte-reader.js';
@@ -24,25 +26,25 @@ export interface ReplayDeps extends ImageMemory {
   codecOf(k: number, m: number): ErasureCodec;
 }
 
-/** What the next life goes on from. */
+/** The journal state from which the next incarnation continues. */
 export interface ReadJournal {
-  /** Lengths by number, ascending, without torn ends. */
+  /** The file lengths without torn ends, by ascending file number. */
   readonly files: ReadonlyMap<number, number>;
   readonly lives: readonly JournalIncarnation[];
-  /** Earlier maps may name others. */
+  /** The map index from which `lives` applies. Earlier maps may name other incarnations. */
   readonly mapIndex: number;
-  /** By group that it speaks for: the first file that this takes. */
+  /** For each group that the journal covers, the first file needed for it. */
   readonly firstFiles: ReadonlyMap<number, number>;
 }
 
-/** Records between two turns of others. */
+/** The number of records replayed between yields. */
 const RECORDS_A_STEP = 64;
 
 export class JournalReplay {
-  /** Files of which something is missing that was flushed. */
+  /** The files in which flushed data is missing. */
   readonly damagedFiles: number[] = [];
   private readonly deps: ReplayDeps;
-  /** By group, until the journal names them. */
+  /** The images by group, kept until the journal names them. */
   private readonly images: Map<number, ReadImage>;
   private readonly groups = new Map<number, ReplayedGroup>();
   private readonly firstFiles = new Map<number, number>();
@@ -51,13 +53,13 @@ export class JournalReplay {
   private mapIndex = 0;
   private m = 0;
 
-  /** Takes the images over. */
+  /** Takes ownership of the images. */
   constructor(images: readonly ReadImage[], deps: ReplayDeps) {
     this.deps = deps;
     this.images = new Map(images.map((image) => [image.group, image]));
   }
 
-  /** Files in ascending order. `bytes` are handed over. */
+  /** Replays one file. Files must be passed in ascending order, and `bytes` are handed over. */
   *take(file: number, bytes: Uint8Array): Generator<void, void> {
     const { payloads, wholeBytes, isDamaged } = framesIn(file, bytes);
     if (this.files.size > 0 && !this.files.has(file - 1)) this.onDamaged(file - 1);
@@ -72,13 +74,13 @@ export class JournalReplay {
     if (isDamaged) this.onDamaged(file);
   }
 
-  /** Takes the place of `take` for a file that cannot be read. A bad sector at its end must not pass for a torn write. */
+  /** Replaces `take` for a file that cannot be read. A bad sector at its end must not be mistaken for a torn write. */
   skipUnreadable(file: number): void {
     this.files.set(file, 0);
     this.onDamaged(file);
   }
 
-  /** Hands all images over. No journal: there were no files. */
+  /** Hands over all images. `journal` is undefined if there were no files. */
   finish(): { readonly images: readonly ReadImage[]; readonly journal: ReadJournal | undefined } {
     const { images, files, lives, mapIndex, firstFiles } = this;
     for (const [group, replayed] of this.groups) {
@@ -159,11 +161,11 @@ export class JournalReplay {
   }
 }
 
-/** An image that takes entries, as a backup does. */
+/** An image to which entries are applied as on a replica. */
 class ReplayedGroup {
   private readonly image: ReadImage;
   private readonly parity: ParityShards | undefined;
-  /** By position. */
+  /** The partitions by position. */
   private readonly partitions = new Map<number, { readonly state: PartitionState; readonly applier: EntryApplier }>();
 
   constructor(image: ReadImage, m: number, deps: ReplayDeps) {
@@ -198,7 +200,7 @@ class ReplayedGroup {
     partition.state.log.dropThrough(index);
   }
 
-  /** @param lives undefined: the journal does not speak for it */
+  /** @param lives Undefined if the journal does not cover the group. */
   finish(lives: readonly JournalIncarnation[] | undefined): ReadImage {
     const partitions = [...this.partitions].map(([position, { state }]) => imageOfState(position, state));
     const image = { ...this.image, partitions, parity: this.parity?.takeOut() ?? this.image.parity };

@@ -1,20 +1,22 @@
 /**
- * What a group of a node holds and has promised, beside blocks of the pool. It is asked for several times a request, and the sum over all partitions takes
- * longer than the request itself; so each group keeps its own until something in it may have changed.
+ * Caches the memory that one group of a node holds and has granted, excluding blocks of the pool. The sums are needed
+ * several times per request, and adding them up over all partitions takes longer than the request itself. Each group
+ * therefore caches its own until something in it may have changed.
  *
- * Rule: a sum is kept only while nobody is at work in the group, and not beyond the next time that somebody is, or is handed one of its stores.
+ * Rule: a sum is cached only while no change to the group is in progress. It is invalidated when the next change
+ * begins, or when one of the group's stores is handed to a caller.
  */
 export interface MemorySums {
   readonly heldBytes: number;
-  /** Open segments grow, entries arrive and are applied. */
+  /** The memory promised for open segments to grow and for entries to arrive and be applied. */
   readonly promisedBytes: number;
 }
 
 export class KeptSums {
   private readonly count: () => MemorySums;
-  /** Only read by others. */
+  /** The cached sums. Read-only for other classes. */
   kept: MemorySums | undefined;
-  /** Changes that are under way, one within the other. */
+  /** The nesting depth of the changes in progress. */
   private inProgress = 0;
 
   constructor(count: () => MemorySums) {
@@ -28,7 +30,7 @@ export class KeptSums {
     return sums;
   }
 
-  /** Whether what is kept is what there is: for whoever checks this. */
+  /** Whether the cached sums are accurate, for invariant checks. */
   get isTrue(): boolean {
     const { kept } = this;
     if (kept === undefined) return true;
@@ -36,7 +38,7 @@ export class KeptSums {
     return kept.heldBytes === heldBytes && kept.promisedBytes === promisedBytes;
   }
 
-  /** Somebody begins to change something. */
+  /** Invalidates the cache at the start of a change. */
   begin(): void {
     this.inProgress++;
     this.kept = undefined;
@@ -46,7 +48,10 @@ export class KeptSums {
     this.inProgress--;
   }
 
-  /** Somebody has what he can change something with, in this turn. */
+  /**
+   * Invalidates the cache because a caller has a reference through which it may change the group in this event-loop
+   * iteration.
+   */
   forget(): void {
     this.kept = undefined;
   }

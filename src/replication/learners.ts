@@ -1,10 +1,11 @@
 /**
- * The learners of a partition as its primary sees them: the stream of each, whether commits wait for it (counted), and whether it
- * has been declared complete (docs/internals/replication.md, I6).
+ * Tracks a partition's learners on its primary: each one's stream, whether commits wait for it (it is "counted"), and
+ * whether it has been declared complete (docs/internals/replication.md, I6).
  *
- * A learner is counted once it holds everything that was cut for it and lags by little; it is declared while counted, once it has
- * acknowledged the commit index in this epoch, in each epoch anew. Once declared in an epoch it is waited for
- * until the map has dropped it or a later epoch has come, whatever becomes of its stream: it may have been promoted already.
+ * A learner is counted once it holds everything that was cut for it and lags only slightly. It is declared while
+ * counted, once it has acknowledged the commit index in this epoch, and must be declared again in each epoch. Once it
+ * is declared in an epoch, commits wait for it until the map drops it or a later epoch begins, whatever happens to its
+ * stream, because it may already have been promoted.
  */
 import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
@@ -20,11 +21,11 @@ interface Learner {
   progress: PeerProgress;
   readonly stream: TransferStream;
   counted: boolean;
-  /** Epoch in which it was last declared complete; 0: never. */
+  /** The epoch in which the learner was last declared complete, or 0 if never. */
   declaredEpoch: number;
 }
 
-/** Of the partition's configuration. */
+/** The part of the partition's configuration that concerns learners. */
 interface Joining {
   readonly learners: readonly JoiningMember[];
   readonly epoch: number;
@@ -32,7 +33,7 @@ interface Joining {
 }
 
 export class Learners {
-  /** Only read by others. */
+  /** Whether there are no learners. Read-only for other classes. */
   isEmpty = true;
   private readonly name: PartitionName;
   private readonly state: PartitionState;
@@ -48,7 +49,7 @@ export class Learners {
     this.port = port;
   }
 
-  /** Who learns now, in which epoch. */
+  /** Sets the current learners and epoch. */
   onJoining({ learners: joining, epoch, holder }: Joining): void {
     const isNewEpoch = epoch !== this.epoch;
     this.epoch = epoch;
@@ -78,24 +79,24 @@ export class Learners {
     this.isEmpty = this.learners.size === 0;
   }
 
-  /** The office ends, and all streams with it. */
+  /** Aborts all streams when this node ceases to be primary. */
   close(): void {
     for (const { stream } of this.learners.values()) stream.break();
     this.learners.clear();
     this.isEmpty = true;
   }
 
-  /** Those whose streams live. */
+  /** Yields the learners whose streams are not broken. */
   *open(): IterableIterator<PeerProgress> {
     for (const { progress, stream } of this.learners.values()) if (!stream.isBroken) yield progress;
   }
 
-  /** Those that commits wait for. */
+  /** Yields the learners that commits wait for. */
   *counted(): IterableIterator<PeerProgress> {
     for (const { progress, counted } of this.learners.values()) if (counted) yield progress;
   }
 
-  /** Bytes of segments that are cut for learners and not sent. */
+  /** The bytes of segments that have been cut for learners and not yet sent. */
   get heldBytes(): number {
     let bytes = 0;
     for (const { stream } of this.learners.values()) bytes += stream.heldBytes;
@@ -133,7 +134,10 @@ export class Learners {
     this.find(from, taken.joinIndex)?.stream.onTaken(taken, nowMs);
   }
 
-  /** Begins streams that have been accepted and cuts the segments that come next. @param rebuildsAhead as for TransferStream.cut */
+  /**
+   * Starts the streams that have been accepted, and cuts the next segments.
+   * @param rebuildsAhead See TransferStream.cut.
+   */
   cut(header: EntryHeader, rebuildsAhead: boolean, nowMs: number): void {
     const { store, log } = this.state;
     for (const { progress, stream } of this.learners.values()) {
@@ -148,7 +152,7 @@ export class Learners {
     }
   }
 
-  /** Of those whose streams have begun. */
+  /** Yields the progress of the learners whose streams have started. */
   *progress(): IterableIterator<LearnerProgress> {
     for (const { progress, stream } of this.learners.values()) {
       const { nodeId, incarnation } = progress.member;
@@ -156,7 +160,7 @@ export class Learners {
     }
   }
 
-  /** No commit goes above this: what every counted learner has acknowledged in this epoch. */
+  /** Returns the index that every counted learner has acknowledged in this epoch, which bounds the commit index. */
   countedIndex(): number {
     let index = Infinity;
     for (const { counted, progress } of this.learners.values()) {
@@ -165,7 +169,7 @@ export class Learners {
     return index;
   }
 
-  /** What is on the disks of all counted learners. */
+  /** Returns the index that all counted learners have flushed to disk. */
   flushedIndex(): number {
     let index = Infinity;
     for (const { flushed } of this.counted()) index = Math.min(index, flushed);
@@ -184,19 +188,21 @@ export class Learners {
     }
   }
 
-  /** Those that are declared complete in this epoch. */
+  /** Returns the learners that are declared complete in this epoch. */
   declared(): readonly PeerProgress[] {
     return [...this.learners.values()]
       .filter(({ declaredEpoch }) => declaredEpoch === this.epoch)
       .map(({ progress }) => progress);
   }
 
-  /** Attempts that cannot succeed any more, whether or not the learner knows. */
+  /** Returns the join attempts that can no longer succeed, whether or not the learner knows. */
   brokenJoins(): readonly number[] {
     return [...this.learners.values()].filter(({ stream }) => stream.isBroken).map(({ stream }) => stream.joinIndex);
   }
 
-  /** Entries before this one are needed by no stream. Gives up streams that hold back more than `maxBytes` of the log. */
+  /**
+   * Returns the first entry that any stream still needs. It aborts streams that retain more than `maxBytes` of the log.
+   */
   neededFrom(maxBytes: number): number {
     let needed = Infinity;
     for (const { progress, stream } of this.learners.values()) {

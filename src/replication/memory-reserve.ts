@@ -1,11 +1,15 @@
 /**
- * How much of a node's memory cap is held back from writes, so that what makes memory free again never lacks any: deletes, moves,
- * releases, and the rebuilding of segments that are read or released (docs/internals/storage.md).
+ * Computes the part of a node's memory limit that is withheld from writes, so that the operations that free memory
+ * never run out of it: deletes, moves, releases, and rebuilds of segments that are read or released
+ * (docs/internals/storage.md).
  *
- * Counted in units of the segment that a partition of that size opens next. For each partition that a node holds, as primary or as
- * backup: the segment that cleaning moves to, and the bytes of a release in the log. For each group whose parity it holds: two
- * shards, since a move may open a stripe that nobody else uses. Once for the node: the shards of one rebuild, and the blocks that
- * a fold, or a segment that grows, takes for a moment. And regions of the pool, since small blocks do not always fill them.
+ * The unit is the segment that a partition of that size would open next. The reserve covers:
+ * - for each partition held as primary or replica, the segment that cleaning moves records to, and the bytes of a
+ *   release in the log;
+ * - for each group whose parity the node holds, two shards, since a move may open a stripe that no other partition
+ *   uses;
+ * - once per node, the shards of one rebuild, and the blocks that a fold or a growing segment needs briefly;
+ * - spare regions of the pool, since small blocks do not always fill them.
  */
 import { REGION_BYTES } from '../store/segments/slab-pool.js';
 import type { ShardCounts } from '../cluster/placement/shard-counts.js';
@@ -16,25 +20,30 @@ const UNITS_A_PARTITION = 2.5;
 const UNITS_A_PARITY = 2;
 const MOMENTARY_UNITS = 2;
 const SPARE_REGIONS = 3;
-/** A cap below this many times its own reserve leaves next to nothing for values. */
+/** A memory limit below this multiple of its own reserve leaves almost nothing for values. */
 const LEAST_RESERVES = 1.5;
 const CAP_STEP_BYTES = 256 * 1024;
-/** Of what lies above the reserve, writes that make the data larger leave this part free: without dead bytes cleaning costs too much. */
+/**
+ * The fraction of the memory above the reserve that growing writes leave free. Without dead bytes, cleaning is too
+ * expensive.
+ */
 const SLACK_SHARE = 0.1;
-/** A primary is granted about this part of the cap at a time, shared by all partitions. */
+/**
+ * The approximate fraction of the memory limit that is granted to primaries at a time, divided among all partitions.
+ */
 const GRANT_SHARE = 1 / 32;
 const MAX_GRANT_BYTES = 4 * 1024 * 1024;
 const ENTRY_ROOM_BYTES = 64 * 1024;
 
-/** More is never said to fit. */
+/** The upper bound on a node's reported capacity in shard positions. */
 const MOST_PLACES = 1_000;
 
-/** A node of a cluster of RS(k, m). */
+/** The shape of a node in an RS(k, m) cluster. */
 export interface NodeShape {
   readonly k: number;
   readonly m: number;
   readonly layout: SegmentLayout;
-  /** Left out: those of a node of a new cluster, which holds every position once. */
+  /** The node's shard positions. Defaults to those of a node in a new cluster, which holds every position once. */
   readonly places?: ShardCounts;
 }
 
@@ -44,15 +53,19 @@ function placesIn({ k, m, places }: HeldShape): ShardCounts {
   return places ?? { data: k, parity: m };
 }
 
-/** Partitions that a node holds, in whatever role: one for each data position, and the k of each group whose parity it holds. */
+/**
+ * Returns the number of partitions that a node holds in any role: one per data position, and k per group whose parity
+ * it holds.
+ */
 export function partitionsHeld(shape: HeldShape): number {
   const { data, parity } = placesIn(shape);
   return data + shape.k * parity;
 }
 
 /**
- * Size of the segments that a partition opens when a node is full of k partitions of equal size and m parities of theirs. However many places
- * this node has: a partition is as large as the others of its group can hold.
+ * Returns the size of the segments that a partition opens when a node is filled by k equal partitions and their m
+ * parities. It does not depend on this node's number of shard positions, because a partition is only as large as the
+ * other nodes of its group can hold.
  */
 export function unitBytes(capBytes: number, { k, m, layout }: Omit<NodeShape, 'places'>): number {
   return layout.sizeAtBytes(capBytes / (k + m));
@@ -65,22 +78,23 @@ export function reserveBytes(capBytes: number, shape: NodeShape): number {
   return Math.ceil(units * unitBytes(capBytes, shape)) + SPARE_REGIONS * REGION_BYTES;
 }
 
-/** Bytes above the reserve that writes which make the data larger leave free. */
+/** Returns the bytes above the reserve that growing writes leave free. */
 export function slackBytes(capBytes: number, shape: NodeShape): number {
   const share = (capBytes - reserveBytes(capBytes, shape)) * SLACK_SHARE;
   // One partition may be larger than the others, and need a larger segment to move to.
   return Math.floor(Math.max(share, segmentCharge(shape.layout.largestBytes) + ENTRY_ROOM_BYTES));
 }
 
-/** What the primary of a partition elsewhere is granted at a time, where there is plenty (`MemoryGrant`). */
+/** Returns the memory granted at a time to a remote primary while memory is plentiful (`MemoryGrant`). */
 export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
   const least = 1.25 * unitBytes(capBytes, shape) + ENTRY_ROOM_BYTES;
   return Math.min(MAX_GRANT_BYTES, Math.max(least, (capBytes * GRANT_SHARE) / Math.max(1, partitionsHeld(shape))));
 }
 
 /**
- * The least cap that leaves something for values, and above which every cap does, in steps of 256 KiB. A smaller one may as well where
- * its segments are smaller; but then a larger one would not, and more memory must never be the mistake.
+ * Returns the smallest memory limit, in steps of 256 KiB, such that it and every larger limit leave memory for values.
+ * A smaller limit may also work because its segments are smaller, but some larger limit would then fail, and adding
+ * memory must never be a mistake.
  */
 export function minMemoryLimitBytes(shape: NodeShape): number {
   // Larger caps have larger units until the largest segment is reached; from there on the reserve stays.
@@ -91,8 +105,9 @@ export function minMemoryLimitBytes(shape: NodeShape): number {
 }
 
 /**
- * How many places a node has room for, what it has to hold back for each included: those of a node of a new cluster, for which every cap is
- * enough, and as many more as fit. These are counted as parity, which takes more. What lies in them is not looked at.
+ * Returns how many shard positions a node has capacity for, including the reserve for each. It counts those of a node
+ * in a new cluster, for which every valid limit suffices, plus as many more as fit. The extra ones are counted as
+ * parity, which needs more memory. The data in them is not considered.
  */
 export function mostPlaces(capBytes: number, shape: NodeShape): number {
   if (capBytes === Infinity) return MOST_PLACES;
@@ -110,8 +125,8 @@ export function mostPlaces(capBytes: number, shape: NodeShape): number {
 }
 
 /**
- * Grants are not taken back, every partition keeps a segment open, and a region of the pool counts in full though little of it be in use: with
- * less, a node could be full of promises, and hold nothing.
+ * Returns whether the memory limit suffices. Grants are never revoked, every partition keeps a segment open, and a pool
+ * region counts in full even if barely used. With less memory, a node could be filled by reservations and hold no data.
  */
 export function isEnough(capBytes: number, shape: NodeShape): boolean {
   const reserve = reserveBytes(capBytes, shape);

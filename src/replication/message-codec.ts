@@ -1,12 +1,13 @@
 /**
- * Data messages as bytes, one by one; batch-codec.ts puts those of a turn together.
+ * Encodes individual data messages. batch-codec.ts combines those of one event-loop iteration.
  *
- *   message := kind(1 byte) fields        (numbers are varints, byte strings have their length before them)
+ *   message := kind(1 byte) fields        (numbers are varints, byte strings are length-prefixed)
  *
- * A message says itself where it ends, so several follow one another in a frame. Bytes that somebody will compute on (segments,
- * shards) lie at multiples of 8 from the writer's first byte and are read in place. A new form, of the
- * entries in an Append too, takes a new kind, written from a new cluster version on (cluster/cluster-version.ts). What is read is well-formed and of allowed sizes, but
- * not believed: the partition protocol checks epochs, indexes and checksums.
+ * Messages are self-delimiting, so a frame can hold several. Bytes that will be computed on (segments, shards) are
+ * aligned to 8 bytes from the writer's start and are read in place. A new format, including one for the entries in an
+ * Append, gets a new kind, which is written only from a new cluster version on (cluster/cluster-version.ts). Decoded
+ * messages are well-formed and within the size limits, but not trusted: the partition protocol checks epochs, indexes
+ * and checksums.
  */
 import { assert, assertNever } from '../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../base/byte-reader.js';
@@ -38,7 +39,7 @@ import {
 import type { Append, AppendReply, Contribution, DataMessage, DataShard, LogEntry, ShardReply } from './messages.js';
 import { type Pressure, PRESSURES } from './node-memory.js';
 
-/** Numbers on the wire; batch-codec.ts has two more. */
+/** The kind numbers on the wire. batch-codec.ts defines two more. */
 const KINDS = {
   append: 0,
   'append-reply': 1,
@@ -52,7 +53,7 @@ const KINDS = {
   'transfer-kept': 20,
   'transfer-facts': 21,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
-/** Stands before a message, with the index that it has beside its usual fields. */
+/** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
 const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
@@ -60,12 +61,12 @@ const TYPES = new Map(
 
 export const STATUSES = ['matched', 'gap', 'not-yet', 'stale'] as const satisfies readonly AppendReply['status'][];
 
-/** Kind and numbers of any message are at most this long. */
+/** An upper bound on the size of any message's kind and numeric fields. */
 const FIXED_BYTES = 96;
-/** Epoch and length of an entry. */
+/** The size of an entry's epoch and length. */
 const ENTRY_BYTES = 16;
 
-/** At least as many bytes as the message takes, and not many more. */
+/** Returns a close upper bound on the encoded size of the message. */
 export function dataMessageBytes(message: DataMessage): number {
   switch (message.type) {
     case 'append':
@@ -91,7 +92,7 @@ export function dataMessageBytes(message: DataMessage): number {
   }
 }
 
-/** Copies all bytes of the message. */
+/** Writes a message, copying all its bytes. */
 export function writeDataMessage(writer: ByteWriter, message: DataMessage): void {
   const { type } = message;
   const onDisk = type === 'append' ? message.durableIndex : type === 'append-reply' ? message.flushedIndex : undefined;
@@ -133,7 +134,10 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
   }
 }
 
-/** Byte strings of the message are views of what `reader` reads from, which must not change any more. Throws MalformedBytes. */
+/**
+ * Reads a message. Its byte strings are views of the buffer of `reader`, which must not change afterwards.
+ * @throws MalformedBytes
+ */
 export function readDataMessage(reader: ByteReader): DataMessage {
   const kind = reader.uint8();
   if (kind === WITH_DISK) return readWithDisk(reader);
@@ -189,7 +193,7 @@ function readWithDisk(reader: ByteReader): DataMessage {
   throw new MalformedBytes('a data message of that kind says nothing of disks');
 }
 
-/** The indexes of the entries follow from prevIndex and do not travel. */
+/** Writes an Append. The entries' indexes follow from prevIndex and are not sent. */
 function writeAppend(writer: ByteWriter, message: Append): void {
   writePartition(writer, message).varint(message.epoch).varint(message.joinIndex);
   writer.varint(message.prevIndex).varint(message.prevEpoch).varint(message.commitIndex);
@@ -268,10 +272,10 @@ export function readPressure(reader: ByteReader): Pressure {
 
 type Parity = NonNullable<ShardReply['parity']>;
 
-/** Position and checksum. */
+/** The size of a contribution's position and checksum. */
 const CONTRIBUTION_BYTES = 9;
 
-/** What a holder answers to a shard request, as bytes. Readers throw MalformedBytes. */
+/** Returns the encoded size of a holder's reply to a shard request. The corresponding readers throw MalformedBytes. */
 function shardReplyBytes({ data, parity }: ShardReply): number {
   const dataBytes = data.reduce((sum, { bytes }) => sum + CONTRIBUTION_BYTES + BLOCK_BYTES + bytes.length, 0);
   if (parity === null) return dataBytes;
@@ -320,7 +324,7 @@ function readContribution(reader: ByteReader): Contribution {
   return { position, checksum: readChecksum(reader) };
 }
 
-/** A position is given once. */
+/** Throws MalformedBytes if a position occurs more than once. */
 function refuseRepeated(shards: readonly Contribution[]): void {
   if (new Set(shards.map(({ position }) => position)).size < shards.length) {
     throw new MalformedBytes('a position is given twice');

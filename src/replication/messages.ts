@@ -1,6 +1,7 @@
 /**
- * What nodes say to each other about partitions, over the data links. A link proves who speaks (node id and incarnation), so no
- * message names its sender. Bytes in a message that was received belong to the receiver, except those of bulk messages.
+ * Defines the partition messages that nodes exchange over the data links. A link verifies its sender (node id and
+ * incarnation), so messages do not name it. The bytes of a received message are borrowed for the call, unless `isKept`
+ * says that the receiver may keep them.
  */
 import { assertNever } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
@@ -9,72 +10,84 @@ import type { HeadlessFragment } from '../store/segments/fragments.js';
 import type { SegmentFacts, SegmentImage } from '../store/segments/segment-table.js';
 import type { Pressure } from './node-memory.js';
 
-/** One entry of a partition's log: what one request changed, cleaning and expiry on the way included. */
+/**
+ * One entry of a partition's log: the changes made by one request, including the cleaning and expiry that it triggered.
+ */
 export interface LogEntry {
-  /** From 1, without gaps. */
+  /** The index, counted from 1 without gaps. */
   readonly index: number;
-  /** Epoch of its first append; kept when it is sent again in a later one. */
+  /** The epoch in which the entry was first appended. It is kept when the entry is resent in a later epoch. */
   readonly epoch: number;
-  /** Header and location commands, in the format of entry-codec.ts. */
+  /** The header and location commands, in the format of entry-codec.ts. */
   readonly bytes: Uint8Array;
 }
 
-/** From a primary to a backup or learner. Empty ones open an epoch, tell the commit index, or ask for an acknowledgement. */
+/**
+ * Replicates entries from a primary to a replica or learner. An empty Append opens an epoch, announces the commit
+ * index, or requests an acknowledgement.
+ */
 export interface Append extends PartitionName {
   readonly type: 'append';
-  /** Of the frame, not of the entries: accepting it promises this epoch. */
+  /** The epoch of the message, not of its entries. Accepting the message promises this epoch. */
   readonly epoch: number;
-  /** Of the learner's stream; 0 to a backup. */
+  /** The join index of the learner's stream, or 0 for a replica. */
   readonly joinIndex: number;
   readonly prevIndex: number;
-  /** Epoch of the entry at prevIndex; 0 with index 0. */
+  /** The epoch of the entry at prevIndex, or 0 for index 0. */
   readonly prevEpoch: number;
   readonly commitIndex: number;
-  /** prevIndex + 1, prevIndex + 2, ... */
+  /** The entries at prevIndex + 1, prevIndex + 2, and so on. */
   readonly entries: readonly LogEntry[];
-  /** Memory that a write needs for which the grants so far do not suffice; mostly 0. */
+  /** The memory needed by a write that exceeds the current grants. It is usually 0. */
   readonly askedBytes: number;
-  /** To a peer that has told what it has flushed: see PartitionLog. */
+  /** The durable index (see PartitionLog), sent only to a peer that has reported its flushed index. */
   readonly durableIndex?: number | undefined;
 }
 
 export interface AppendReply extends PartitionName {
   readonly type: 'append-reply';
   /**
-   * `matched`: accepted, and `index` is prevIndex + count of that Append (I5). `gap`: its prevIndex is not here; `index` is what
-   * has been applied. `not-yet`: the epoch is newer than the map here. `stale`: an epoch newer than that is promised.
+   * The result of the Append:
+   * - `matched`: it was accepted, and `index` is its prevIndex plus its number of entries (I5);
+   * - `gap`: the receiver lacks its prevIndex, and `index` is the applied index;
+   * - `not-yet`: its epoch is newer than the receiver's map;
+   * - `stale`: the receiver has promised a newer epoch.
    */
   readonly status: 'matched' | 'gap' | 'not-yet' | 'stale';
-  /** Of the Append that is answered. */
+  /** The epoch of the Append being answered. */
   readonly epoch: number;
   readonly joinIndex: number;
   readonly index: number;
   readonly appliedIndex: number;
-  /** Granted to this partition: what entries behind `index` may cost here (`MemoryGrant`). */
+  /**
+   * The memory granted to this partition: what the entries after `index` may cost the replying node (`MemoryGrant`).
+   */
   readonly freeBytes: number;
-  /** How this node stands with its memory. */
+  /** The replying node's memory pressure. */
   readonly pressure: Pressure;
-  /** Of a member that has a journal of the partition: at most `index`. From cluster version 5 on. */
+  /**
+   * The flushed index of a member that journals the partition, at most `index`. It is sent from cluster version 5 on.
+   */
   readonly flushedIndex?: number | undefined;
 }
 
-/** A sealed segment that the learner will be sent, or has. */
+/** A sealed segment that the learner will be sent or already has. */
 export interface SegmentListing {
   readonly number: number;
   readonly checksum: number;
 }
 
-/** I12: the begin of a learner's stream, cut at `index`; Appends from index + 1 follow on the same link. */
+/** I12: the start of a learner's stream, cut at `index`. Appends from index + 1 follow on the same link. */
 export interface TransferBegin extends PartitionName {
   readonly type: 'transfer-begin';
   readonly epoch: number;
   readonly joinIndex: number;
   readonly index: number;
-  /** Epoch of the entry at `index`. */
+  /** The epoch of the entry at `index`. */
   readonly indexEpoch: number;
-  /** Header of the entry at `index` (entry-codec.ts). */
+  /** The header of the entry at `index` (entry-codec.ts). */
   readonly header: Uint8Array;
-  /** How many segments have ever been opened. */
+  /** The total number of segments ever opened. */
   readonly opened: number;
   readonly sealed: readonly SegmentListing[];
   readonly open: readonly SegmentImage[];
@@ -82,31 +95,36 @@ export interface TransferBegin extends PartitionName {
 }
 
 /**
- * From a learner, once it knows what it can use of what it had before it began to learn: the listed segments whose bytes need not be
- * sent. Nothing is sent to it before.
+ * Sent by a learner once it knows which of its earlier data it can reuse. It names the listed segments whose bytes need
+ * not be sent. No segment is sent to the learner before this message.
  */
 export interface TransferKept extends PartitionName {
   readonly type: 'transfer-kept';
   readonly joinIndex: number;
-  /** Folded: in a parity shard, where no key can be read any more. */
+  /** `folded` means that the segments are in a parity shard, from which no key can be read. */
   readonly form: 'raw' | 'folded';
-  /** Ascending. */
+  /** The segment numbers, in ascending order. */
   readonly numbers: readonly number[];
 }
 
-/** In place of a TransferSegment where the learner has the bytes: what else belongs to the segment, as of `index`. */
+/** Replaces a TransferSegment if the learner already has the bytes. It carries the segment's metadata as of `index`. */
 export interface TransferFacts extends PartitionName {
   readonly type: 'transfer-facts';
   readonly joinIndex: number;
   readonly index: number;
   readonly facts: SegmentFacts;
-  /** Bytes of the segment. */
+  /** The length of the segment in bytes. */
   readonly length: number;
-  /** To one that has it folded: tag and location of each live record, one after the other. Empty to others. */
+  /**
+   * For a learner that has the segment folded, the tag and location of each live record, in sequence. Otherwise empty.
+   */
   readonly records: Int32Array;
 }
 
-/** One sealed segment with its live records as of `index`, up to which the learner applies before it takes the segment in. */
+/**
+ * One sealed segment with its live records as of `index`. The learner applies its log up to that index before it
+ * installs the segment.
+ */
 export interface TransferSegment extends PartitionName {
   readonly type: 'transfer-segment';
   readonly joinIndex: number;
@@ -114,39 +132,46 @@ export interface TransferSegment extends PartitionName {
   readonly image: SegmentImage;
 }
 
-/** From a learner: the segment is in (and folded, at a parity position). */
+/** A learner's acknowledgement that a segment is installed (and folded, at a parity position). */
 export interface TransferTaken extends PartitionName {
   readonly type: 'transfer-taken';
   readonly joinIndex: number;
-  /** 0: the answer to a question; all that was sent before it is in. */
+  /**
+   * The segment number. 0 marks the reply to a TransferVerify, and means that everything sent before it is installed.
+   */
   readonly number: number;
-  /** Of the question that is answered; 0 with a segment. */
+  /** The index of the TransferVerify being answered, or 0 when acknowledging a segment. */
   readonly index: number;
-  /** With an answer, over all sealed segments that are in (digestOfListings); 0 with a segment. */
+  /**
+   * In the reply to a TransferVerify, the digest of all installed sealed segments (digestOfListings). 0 when
+   * acknowledging a segment.
+   */
   readonly digest: number;
 }
 
-/** Which sealed segments does the learner hold as of `index`, up to which it applies before it answers? */
+/**
+ * Asks which sealed segments the learner holds as of `index`. It applies its log up to that index before it replies.
+ */
 export interface TransferVerify extends PartitionName {
   readonly type: 'transfer-verify';
   readonly joinIndex: number;
   readonly index: number;
 }
 
-/** Asks a holder for all that it has of one stripe, for a degraded read. */
+/** Asks a holder for all its shards of one stripe, for a degraded read. */
 export interface ShardRequest {
   readonly type: 'shard-request';
   readonly group: number;
-  /** Unique at the asker. */
+  /** An id that is unique on the requesting node. */
   readonly requestId: number;
-  /** Number of the segments in it. */
+  /** The stripe number, which is also the number of each segment in it. */
   readonly stripe: number;
 }
 
 export interface DataShard {
   readonly position: number;
   readonly checksum: number;
-  /** Up to the segment's length; zeros follow up to the size of the stripe's shards. */
+  /** The bytes up to the segment's length. The rest of the stripe's shard size is implicitly zero. */
   readonly bytes: Uint8Array;
 }
 
@@ -159,11 +184,13 @@ export interface ShardReply {
   readonly type: 'shard-reply';
   readonly group: number;
   readonly requestId: number;
-  /** Of the holder's map. Nothing is given by a node that is not in sync. */
+  /** The epoch in the holder's map. */
   readonly epoch: number;
-  /** Sealed segments that are here raw. */
+  /** The sealed segments that the holder has raw. */
   readonly data: readonly DataShard[];
-  /** The parity shard as it is, with exactly the segments folded into it; null where there is none. `index` from 0. */
+  /**
+   * The current parity shard with exactly the segments folded into it, or null if there is none. `index` counts from 0.
+   */
   readonly parity: {
     readonly index: number;
     readonly contributions: readonly Contribution[];
@@ -171,7 +198,10 @@ export interface ShardReply {
   } | null;
 }
 
-/** What the receiver gave of this stripe led to a wrong result: a shard that it holds may be damaged. It sees for itself. */
+/**
+ * Tells a node that its shards of this stripe were part of a wrong result, so one of them may be damaged. The node then
+ * checks them itself.
+ */
 export interface ShardSuspect {
   readonly type: 'shard-suspect';
   readonly group: number;
@@ -179,8 +209,8 @@ export interface ShardSuspect {
 }
 
 /**
- * Messages whose bytes are borrowed at both ends: whoever sends them has copied them before anything else happens, and whoever gets them has
- * taken in what he needs before he goes on. They are most of what nodes say while one is refilled.
+ * Messages whose bytes are borrowed at both ends. The sending side copies them before anything else runs, and the
+ * receiver consumes what it needs before it returns. They make up most of the traffic during a resync.
  */
 export type BulkMessage = TransferSegment | ShardReply;
 
@@ -222,22 +252,28 @@ export function isKept(message: DataMessage): boolean {
   }
 }
 
-/** What the protocol core asks of its shell. It is in the middle of something then: none of these may call it back. */
+/**
+ * The protocol core's interface to its shell. These methods are called in mid-operation, so none may call back into the
+ * core.
+ */
 export interface GroupPort {
   send(to: NodeId, message: DataMessage): void;
-  /** Entries of the partition up to `index` are committed; this node is its primary. */
+  /** Called on the primary when the partition's entries up to `index` are committed. */
   onCommitted(position: number, index: number): void;
   /** A primary needs the bytes of a sealed segment that is only in parity shards, to send it to a learner. */
   onSegmentNeeded(position: number, number: number): void;
-  /** A message concerned no role of this node: its sender knows another map. */
+  /** Called when a message matched no role of this node, because its sender has a different map. */
   onMisdirected(): void;
-  /** Others know of committed entries that this member lacks: it has gone on from a disk that did not keep what it had flushed. */
+  /**
+   * Called when other nodes know of committed entries that this member lacks, because it resumed from a disk that lost
+   * flushed data.
+   */
   onLacksCommitted(): void;
-  /** This node has become primary of a partition, serves it now, or does not any more. */
+  /** Called when this node has become primary of a partition, has started serving it, or has stopped. */
   onRolesChanged(): void;
 }
 
-/** Of a log that flows: nothing follows from it that waits for time. */
+/** Returns whether the message is steady-state replication traffic, which triggers no timed work. */
 export function isRoutine(message: DataMessage): boolean {
   if (message.type === 'append') return message.askedBytes === 0;
   return message.type === 'append-reply' && message.status === 'matched' && message.pressure === 'none';

@@ -1,14 +1,17 @@
 /**
- * What the data side of a node holds, and what it may still take, under `--max-memory` (docs/internals/storage.md). One for all groups.
+ * Accounts for the memory that a node's data side holds and may still allocate under `--max-memory`
+ * (docs/internals/storage.md). All groups share one instance.
  *
- * Held is everything that is in use: regions of the pool (raw segments, parity shards, tails), indexes, tables, logs, and the
- * buffers that transfers and rebuilds register. Two further sums are promised and kept free: what open segments may grow to, and
- * what this node has granted to primaries elsewhere, who may send entries of that cost without asking (`MemoryGrant`).
+ * Held memory is everything in use: regions of the pool (raw segments, parity shards, tails), indexes, tables, logs,
+ * and the buffers that transfers and rebuilds register. Two further amounts are promised and kept free: the growth of
+ * open segments, and this node's grants to remote primaries, which may send entries of that cost without asking
+ * (`MemoryGrant`).
  *
- * Invariant: held <= cap. Writes are admitted only while
- *   held + growth of open segments + grants + reserve <= cap,
- * so that what they set off always fits; the reserve is for what frees memory (memory-reserve.ts), and is never granted.
- * What the pool keeps idle is not held by anybody: it was in use before, within the cap, and is taken first (store/segments/slab-pool.ts).
+ * Invariant: held <= limit. Writes are admitted only while
+ *   held + growth of open segments + grants + reserve <= limit,
+ * so that their consequences always fit. The reserve is for operations that free memory (memory-reserve.ts) and is
+ * never granted. The pool's idle memory does not count as held: it was used within the limit before, and is reused
+ * first (store/segments/slab-pool.ts).
  */
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { LIMITS } from '../base/limits.js';
@@ -28,25 +31,26 @@ import {
   type NodeShape,
 } from './memory-reserve.js';
 
-/** A part of the data side that holds memory beside the pool, and has made promises. */
+/** A part of the data side that holds memory outside the pool and has promised more. */
 export interface MemoryUser {
-  /** What it holds now beside blocks of the pool, and may come to hold by promises made. */
+  /** The memory that it holds outside the pool, and the memory that it has promised. */
   readonly sums: Pick<KeptSums, 'kept' | 'now' | 'isTrue'>;
-  /** Blocks of the pool that only primaries elsewhere can make free. */
+  /** The bytes of pool blocks that only remote primaries can free. */
   readonly parityBytes: number;
 }
 
 /**
- * How a node stands: `none`: values may grow. `relieving`: not, but memory is coming back. `full`: not, and by itself none will.
+ * A node's memory pressure. With `none`, values may grow. With `relieving` they may not, but memory is being freed.
+ * With `full` they may not, and no memory will be freed without help.
  */
 export const PRESSURES = ['none', 'relieving', 'full'] as const;
 export type Pressure = (typeof PRESSURES)[number];
 
-/** Log kept for one learner is at most this part of the cap. */
+/** The largest fraction of the memory limit that the log retained for one learner may take. */
 const LEARNER_LOG_SHARE = 1 / 16;
-/** Groups with at least this part of the parity memory of the largest make room for a node that is full. */
+/** A full node asks the groups with at least this fraction of the largest group's parity memory to free memory. */
 const CALLED_SHARE = 1 / 2;
-/** Of the time for which others keep their values unused: who keeps them shorter calls on them. */
+/** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
 const WARMER_SHARE = 4 / 5;
 
 interface Share {
@@ -55,7 +59,7 @@ interface Share {
   readonly slackBytes: number;
   readonly usualGrantBytes: number;
   readonly mostPlaces: number;
-  /** The least cap for the places that the node holds, if its own is too low for them; otherwise 0. */
+  /** The minimum memory limit for the node's shard positions if its own limit is too low for them, otherwise 0. */
   readonly wantedCapBytes: number;
 }
 
@@ -73,20 +77,23 @@ function shareOf({ maxBytes }: MemoryRules, shape: NodeShape): Share {
 
 export class NodeMemory {
   readonly pool: SlabPool;
-  /** The bytes of log entries come from it. */
+  /** The buffer pool for log entries. */
   readonly entryBuffers: BufferPool;
   readonly rules: MemoryRules;
   readonly isLimited: boolean;
   private shape: NodeShape;
-  /** Follows from the cap and the places that the node holds. */
+  /** Derived from the memory limit and the node's shard positions. */
   private share: Share;
   private users: readonly MemoryUser[] = [];
   private buffers = 0;
-  /** Room that somebody asked for and could not be granted; reclaim goes on until there is as much. */
+  /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
   private wanted = 0;
   private canGain = true;
   private isUnheard = false;
-  /** With `lru`: when that was last used which this node ends now, on the clock of the pool. 0: it ends nothing by that. */
+  /**
+   * With `lru`, the last-use time of what this node is currently evicting, on the pool's clock. 0 means that it evicts
+   * nothing by LRU.
+   */
   evictedAt = 0;
 
   constructor(pool: SlabPool, rules: MemoryRules, shape: NodeShape, entryBuffers = withoutRecycling()) {
@@ -98,7 +105,7 @@ export class NodeMemory {
     this.share = shareOf(rules, shape);
   }
 
-  /** The node holds these places from now on. */
+  /** Sets the shard positions that the node holds. */
   onPlaces(places: ShardCounts): void {
     const { data, parity } = this.shape.places ?? {};
     if (places.data === data && places.parity === parity) return;
@@ -106,39 +113,43 @@ export class NodeMemory {
     this.share = shareOf(this.rules, this.shape);
   }
 
-  /** Whether the cap is too low for what the node already has: its data, or its places, which were planned for a larger one. */
+  /**
+   * Whether the memory limit is too low for the node's existing data, or for its shard positions, which were planned
+   * for a higher limit.
+   */
   get exceedsCap(): boolean {
     return this.isLimited && Math.max(this.heldBytes, this.share.wantedCapBytes) > this.rules.maxBytes;
   }
 
-  /** The cap that these would need. */
+  /** The memory limit that the existing data and shard positions need. */
   get neededCapBytes(): number {
     return Math.max(this.heldBytes + this.reserveBytes, this.share.wantedCapBytes);
   }
 
-  /** `rules.maxBytes` has grown. */
+  /** Called after `rules.maxBytes` has been raised. */
   onCapRaised(): void {
     this.share = shareOf(this.rules, this.shape);
   }
 
-  /** Never granted, never used by writes. 0 without a cap. */
+  /** The memory that is never granted and never used by writes. 0 without a memory limit. */
   get reserveBytes(): number {
     return this.share.reserveBytes;
   }
 
-  /** Size of the segments that partitions use under this cap. */
+  /** The size of the segments that partitions use under this memory limit. */
   get unitBytes(): number {
     return this.share.unitBytes;
   }
 
-  /** Bytes above which values may grow. 0 without a cap. */
+  /** The free bytes above which values may grow. 0 without a memory limit. */
   get slackBytes(): number {
     return this.share.slackBytes;
   }
 
   /**
-   * How many places the node has room for. With a policy that evicts, those it has make room for more; else what is free has to hold them.
-   * @param filled places of which it has everything: one more takes about as much as one of these
+   * Returns the node's capacity in shard positions. With an eviction policy, existing positions can shrink to make
+   * space for more; otherwise new ones must fit in free memory.
+   * @param filled The number of fully synced positions. A further one needs about as much memory as one of these.
    */
   mostPlaces(filled: number): number {
     const { mostPlaces: most } = this.share;
@@ -150,22 +161,22 @@ export class NodeMemory {
     this.users = [...this.users, user];
   }
 
-  /** It holds nothing any more, and never will. */
+  /** Unregisters a user that holds no memory and never will again. */
   leave(user: MemoryUser): void {
     this.users = this.users.filter((other) => other !== user);
   }
 
-  /** For whoever checks that: it takes as long as to count everything. */
+  /** Whether the cached sums are accurate, for invariant checks. It costs as much as recounting everything. */
   get isCountedRight(): boolean {
     return this.users.every((user) => user.sums.isTrue);
   }
 
-  /** A buffer of a transfer or rebuild comes (positive) or goes (negative). */
+  /** Records the allocation (positive) or release (negative) of a transfer or rebuild buffer. */
   addBuffer(bytes: number): void {
     this.buffers += bytes;
   }
 
-  /** Of all parity shards. */
+  /** The memory of all parity shards. */
   get parityBytes(): number {
     return this.users.reduce((bytes, user) => bytes + user.parityBytes, 0);
   }
@@ -174,29 +185,29 @@ export class NodeMemory {
     return this.buffers;
   }
 
-  /** Everything held, without what the pool keeps idle for the next blocks. At most the cap. */
+  /** All held memory, excluding what the pool keeps idle for reuse. It is at most the memory limit. */
   get heldBytes(): number {
     return this.pool.regionBytes + this.besideBytes;
   }
 
-  /** What writes may still take, over all partitions; 0 when there is less than nothing. Infinity without a cap. */
+  /** The memory still available to writes across all partitions, clamped at 0. Infinity without a memory limit. */
   get freeBytes(): number {
     return Math.max(0, this.spareBytes);
   }
 
-  /** Log that a primary keeps for a learner that lags. */
+  /** The maximum log bytes that a primary retains for a lagging learner. */
   get learnerLogBytes(): number {
     return Math.min(LIMITS.maxLearnerLogBytes, this.rules.maxBytes * LEARNER_LOG_SHARE);
   }
 
-  /** The most that a single write may ever cost. */
+  /** The largest cost that can ever be admitted for a single write. */
   get largestWriteBytes(): number {
     return this.rules.maxBytes - this.reserveBytes - this.slackBytes;
   }
 
   /**
-   * By how much consumers may make one partition grow after other writes are refused. All partitions together take half of the slack, so
-   * that acknowledgements, pops and cleaning keep the other half.
+   * How much consumers may grow one partition after other writes are refused. All partitions together take half of the
+   * slack, so that acknowledgements, pops and cleaning keep the other half.
    */
   get consumerReserveBytes(): number {
     return this.slackBytes / (2 * Math.max(1, partitionsHeld(this.shape)));
@@ -208,15 +219,16 @@ export class NodeMemory {
   }
 
   /**
-   * How the node stands, as the primary of a partition is told it whose parity is here. With a policy that evicts, a node that has nothing to
-   * evict itself calls on those who can make most room in it, by being `full` for them (primary-memory.ts): the primaries of the group whose
-   * parity takes most, who have something in its highest shard. The others are told to wait for that; but only as long as it helps.
+   * Returns the memory pressure to report to the primary of a partition whose parity this node holds. With an eviction
+   * policy, a node that has nothing to evict itself reports `full` to the primaries that can free the most memory on it
+   * (primary-memory.ts). These are the primaries of the group with the largest parity that have data in its highest
+   * shard. The others are told to wait for that, but only as long as it helps.
    *
-   * With `lru`, it also calls on those whose values are colder than what it evicts itself: else parity of what nobody reads would take the place
-   * of what is read here.
-   * @param coldestAt when the coldest segment of the partition was last used
-   * @param ofGroup memory of the parity of the partition's group here
-   * @param isInHighest whether the partition has something in the highest of those shards
+   * With `lru`, it also reports `full` to primaries whose values are colder than those that it evicts itself. Otherwise
+   * the parity of unread data would displace data that is read on this node.
+   * @param coldestAt When the partition's coldest segment was last used.
+   * @param ofGroup The local parity memory of the partition's group.
+   * @param isInHighest Whether the partition has data in the highest of those shards.
    */
   pressureFor(ofGroup: number, isInHighest: boolean, coldestAt = Infinity): Pressure {
     const { pressure } = this;
@@ -231,57 +243,64 @@ export class NodeMemory {
     return (openings - usedAt) * WARMER_SHARE > openings - this.evictedAt + partitionsHeld(this.shape);
   }
 
-  /** Whether memory has to be made free. */
+  /** Whether memory must be reclaimed. */
   get isShort(): boolean {
     return this.isLimited && this.spareBytes < Math.max(this.slackBytes, this.wanted);
   }
 
-  /** Room for `bytes` was asked for and is not there. */
+  /** Records that `bytes` were requested and are not available. */
   want(bytes: number): void {
     this.wanted = Math.max(this.wanted, Math.min(bytes, this.largestWriteBytes));
   }
 
-  /** How much has to come free. */
+  /** The bytes that must be freed. */
   get missingBytes(): number {
     return Math.max(0, Math.max(this.slackBytes, this.wanted) - this.spareBytes);
   }
 
-  /** Whether there is enough when `comingBytes` have come free. */
+  /** Returns whether there will be enough memory once `comingBytes` are freed. */
   isEnough(comingBytes: number): boolean {
     return comingBytes >= this.missingBytes;
   }
 
-  /** Nothing has to be made free. */
+  /** Resets the reclamation state when no memory needs to be freed. */
   onEase(): void {
     this.canGain = true;
     this.isUnheard = false;
     this.wanted = 0;
   }
 
-  /** This node has nothing to gain. @param isHeard whether others who were called on are making room. */
+  /**
+   * Records that this node cannot free memory itself.
+   * @param isHeard Whether the nodes that it asked for help are freeing memory.
+   */
   onCalled(isHeard: boolean): void {
     this.isUnheard = !isHeard;
   }
 
-  /** Reclaim has been at work: whether it found anything to do. */
+  /** Records whether a reclamation step found anything to do. */
   onReclaim(hasGained: boolean): void {
     this.canGain = hasGained;
     if (!hasGained) this.wanted = 0;
   }
 
-  /** Raw bytes that are a cache: whether so many fit, and nobody would have to make room for values because of them. */
+  /** Returns whether this many bytes of cached raw segments fit without forcing memory to be reclaimed for values. */
   hasSpareMemory(bytes: number): boolean {
     return this.spareBytes - bytes >= this.slackBytes;
   }
 
-  /** A segment of a transfer, or the buffers of a rebuild: whether so many bytes fit beside all promises. */
+  /**
+   * Returns whether this many bytes, for a transferred segment or a rebuild's buffers, fit in addition to all promised
+   * memory.
+   */
   hasSpace(bytes: number): boolean {
     return this.spareBytes >= bytes;
   }
 
   /**
-   * How much one more promise to a partition may be, on top of what is promised to all; its user then says so in `promisedBytes`.
-   * @param askedBytes what its primary needs at once, if that is more than the usual.
+   * Returns how much may be granted to a partition, given what is already promised to all. The caller then reports the
+   * grant in `promisedBytes`.
+   * @param askedBytes The memory that its primary needs in one piece, if that exceeds the usual grant.
    */
   grantableBytes(askedBytes: number, promisedToIt: number): number {
     if (!this.isLimited) return Number.MAX_SAFE_INTEGER;

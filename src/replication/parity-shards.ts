@@ -1,14 +1,16 @@
 /**
- * The parity shards of one parity position of a group, by stripe number, and what is folded into each: `shard ^= C[j][d] * segment`
- * for every contribution (position d, number, checksum). Positions of a stripe come and go at different times; a missing one
- * counts as zeros, and so do the bytes behind the end of a segment that is shorter than the stripe's shards.
+ * Holds the parity shards of one parity position of a group, by stripe number, and records what is folded into each:
+ * `shard ^= C[j][d] * segment` for every contribution (position d, number, checksum). The positions of a stripe are
+ * added and removed at different times. A missing position counts as zeros, as do the bytes past the end of a segment
+ * that is shorter than the stripe's shards.
  *
- * I8: a fold or unfold, with the change of the table of contributions, is one synchronous call, in place. Only an empty position
- * is folded into, only a recorded (segment, checksum) is unfolded, and the bytes are checked both times.
+ * I8: a fold or unfold, including the update of the contribution table, is one synchronous in-place call. Only an empty
+ * position is folded into, only a recorded (segment, checksum) is unfolded, and the bytes are verified both times.
  *
- * A shard that is wrong, or has something in it that cannot be taken out, is `reset`: it begins anew with zeros, and what it
- * recorded is *owed*, until it is folded in again (`refold`), released, or given up (`forget`). So a shard is at any moment the code of
- * what it records (I10): while it owes, it only helps less. For each position of a stripe at most one segment is recorded or owed.
+ * A shard that is corrupt, or contains a segment that cannot be unfolded, is `reset`. It restarts from zeros, and each
+ * segment that it recorded is *owed* until it is folded in again (`refold`), released, or given up (`forget`). A shard
+ * is therefore always the code of exactly what it records (I10); while it owes segments, it merely provides less
+ * redundancy. For each position of a stripe, at most one segment is recorded or owed.
  */
 import { assert } from '../base/assert.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
@@ -20,7 +22,7 @@ import { type Block, clearBlock, type SlabPool } from '../store/segments/slab-po
 import { visitEntry } from './entry-codec.js';
 import type { Contribution, SegmentListing } from './messages.js';
 
-/** A segment that belongs into the shard of its stripe and is not in it. */
+/** A segment that belongs in the shard of its stripe but is not folded in. */
 export interface OwedSegment extends SegmentListing {
   readonly position: number;
 }
@@ -31,7 +33,7 @@ export interface LooseShard {
   readonly contributions: readonly Contribution[];
 }
 
-/** All of one parity position, on its way to a disk or from it. */
+/** The entire state of one parity position, being written to or read from disk. */
 export interface LooseShards {
   readonly shards: readonly LooseShard[];
   readonly owed: readonly OwedSegment[];
@@ -39,34 +41,41 @@ export interface LooseShards {
 
 interface ParityStripe {
   readonly block: Block;
-  /** Checksum of the segment folded in, by data position; never empty. */
+  /** The checksum of each folded segment, by data position. Never empty. */
   readonly checksums: Map<number, number>;
 }
 
-/** Addresses that the codec is fast on, and the checksum can read, are multiples of this. */
+/** The address alignment that the codec needs to be fast and that the checksum requires. */
 const ALIGNMENT_BYTES = 8;
 
-/** Estimate for the objects of a stripe. */
+/** The estimated heap overhead of a stripe's objects. */
 const STRIPE_OBJECT_BYTES = 512;
 const CHANGED = 'the bytes of a segment are those that were sealed';
 
-/** A segment as long as its shard: space for one fold, shared by all groups of a process, since a fold is one synchronous step. */
+/**
+ * Scratch space for a segment padded to its shard size. All groups of a process share it, since a fold is one
+ * synchronous step.
+ */
 let sharedScratch = new Uint8Array(0);
 
 export class ParityShards {
   private readonly codec: ErasureCodec;
-  /** 0..m-1 */
+  /** The parity index, 0..m-1. */
   readonly parityIndex: number;
   private readonly layout: SegmentLayout;
   private readonly pool: SlabPool;
   private readonly stripes = new Map<number, ParityStripe>();
-  /** By stripe number: checksum of the segment that is owed, by data position; never empty. */
+  /** The checksums of the segments still to be folded in, by stripe number and data position. No inner map is empty. */
   private readonly owing = new Map<number, Map<number, number>>();
   private shardBytes = 0;
-  /** The highest number of all shards; 0: there are none. */
+  /** The highest stripe number of any shard, or 0 if there are none. */
   private highest = 0;
 
-  /** @param parityIndex 0..m-1. @param layout of the partitions of the group. @param pool whence the shards' memory is. */
+  /**
+   * @param parityIndex 0..m-1.
+   * @param layout The segment layout of the group's partitions.
+   * @param pool The pool from which shards are allocated.
+   */
   constructor(codec: ErasureCodec, parityIndex: number, layout: SegmentLayout, pool: SlabPool) {
     assert(parityIndex >= 0 && parityIndex < codec.code.m, 'a parity index is one of the code');
     this.codec = codec;
@@ -75,24 +84,24 @@ export class ParityShards {
     this.pool = pool;
   }
 
-  /** Memory of all shards. */
+  /** The memory of all shards. */
   get heldBytes(): number {
     return this.shardBytes;
   }
 
-  /** Memory of the objects beside the shards. */
+  /** The memory of the bookkeeping objects, excluding the shards. */
   get overheadBytes(): number {
     return this.stripes.size * STRIPE_OBJECT_BYTES;
   }
 
-  /** How many shards there are. */
+  /** The number of shards. */
   get count(): number {
     return this.stripes.size;
   }
 
   /**
-   * Whether something of `position` is in the shard with the highest number, or there is no shard: what all positions of the group empty
-   * first when parity memory is to come free.
+   * Returns whether `position` contributes to the highest-numbered shard, or there is no shard. All positions of the
+   * group empty that shard first when parity memory must be freed.
    */
   isInHighest(position: number): boolean {
     return this.stripes.get(this.highest)?.checksums.has(position) !== false;
@@ -104,7 +113,10 @@ export class ParityShards {
     assert(this.maybeFold(position, number, bytes, checksum), CHANGED);
   }
 
-  /** The same of bytes that have come from elsewhere. False, and nothing has changed, if they are not those that were sealed, or are folded in. */
+  /**
+   * Like `fold`, for bytes received from another node. Returns false and changes nothing if they differ from what was
+   * sealed or are already folded in.
+   */
   maybeFold(position: number, number: number, bytes: Uint8Array, checksum: number): boolean {
     if (!this.isEmptyAt(position, number)) return false;
     const segment = this.verified(number, bytes, checksum);
@@ -113,8 +125,8 @@ export class ParityShards {
   }
 
   /**
-   * Takes a segment out that was folded in; the shard is freed with its last one. One that is owed is owed no more. `bytes` are
-   * only read.
+   * Removes a folded segment from its shard, and frees the shard with its last segment. An owed segment simply ceases
+   * to be owed. `bytes` are only read.
    */
   unfold(position: number, number: number, bytes: Uint8Array, checksum: number): void {
     if (this.owes(position, number, checksum)) {
@@ -130,13 +142,13 @@ export class ParityShards {
     else this.mix(position, segment, stripe.block);
   }
 
-  /** A segment belongs into the shard of its stripe whose bytes are not here: it is owed from now on. */
+  /** Marks as owed a segment that belongs in its stripe's shard but whose bytes are not local. */
   owe(position: number, number: number, checksum: number): void {
     assert(this.isEmptyAt(position, number), 'a segment is owed at an empty position');
     this.owing.set(number, (this.owing.get(number) ?? new Map<number, number>()).set(position, checksum));
   }
 
-  /** Gives the shard of stripe `number` up: what it recorded is owed from now on. Nothing happens where there is none. */
+  /** Drops the shard of stripe `number`, if there is one, and marks the segments that it recorded as owed. */
   reset(number: number): void {
     const stripe = this.stripes.get(number);
     if (stripe === undefined) return;
@@ -147,8 +159,8 @@ export class ParityShards {
   }
 
   /**
-   * Folds a segment in that is owed. False, and nothing has changed, if it is not owed (any more) or `bytes`, which are only read,
-   * are not those that were sealed.
+   * Folds in an owed segment. Returns false and changes nothing if it is not owed, or if `bytes`, which are only read,
+   * differ from what was sealed.
    */
   refold(position: number, number: number, bytes: Uint8Array, checksum: number): boolean {
     if (!this.owes(position, number, checksum)) return false;
@@ -160,20 +172,20 @@ export class ParityShards {
   }
 
   /**
-   * Gives a segment up whose bytes nobody has any more: it is neither recorded nor owed afterwards. If it was folded in, the shard is
-   * reset, since it cannot be taken out.
+   * Gives up a segment whose bytes no node has any more, so that it is neither recorded nor owed. If it was folded in,
+   * the shard is reset, since the segment cannot be unfolded.
    */
   forget(position: number, number: number, checksum: number): void {
     if (this.has(position, number, checksum)) this.reset(number);
     if (this.owes(position, number, checksum)) this.settle(position, number);
   }
 
-  /** Whether this very segment is owed. */
+  /** Returns whether exactly this segment is owed. */
   owes(position: number, number: number, checksum: number): boolean {
     return this.owing.get(number)?.get(position) === checksum;
   }
 
-  /** Everything that is owed, in order of number and position. */
+  /** Returns all owed segments, ordered by number and position. */
   owed(): OwedSegment[] {
     const found: OwedSegment[] = [];
     for (const [number, checksums] of this.owing) {
@@ -186,7 +198,7 @@ export class ParityShards {
     return this.stripes.get(number)?.checksums.get(position) === checksum;
   }
 
-  /** What is in the shard of stripe `number`, by position ascending; empty where there is none. */
+  /** Returns the contributions to the shard of stripe `number` by ascending position, or none if there is no shard. */
   contributions(number: number): Contribution[] {
     const checksums = this.stripes.get(number)?.checksums ?? [];
     return [...checksums]
@@ -194,7 +206,9 @@ export class ParityShards {
       .sort((a, b) => a.position - b.position);
   }
 
-  /** The shard of stripe `number`, borrowed until the next fold or unfold; undefined where nothing is folded in. */
+  /**
+   * Returns the shard of stripe `number`, borrowed until the next fold or unfold, or undefined if nothing is folded in.
+   */
   shard(number: number): Uint8Array | undefined {
     return this.stripes.get(number)?.block.bytes;
   }
@@ -209,12 +223,15 @@ export class ParityShards {
     return found.sort((a, b) => a.number - b.number);
   }
 
-  /** The holder is out of its group: what it owes is for its primaries to say, when it learns. */
+  /**
+   * Forgets all owed segments when the holder is out of its group. Its primaries determine what it owes when it
+   * resyncs.
+   */
   forgetOwed(): void {
     this.owing.clear();
   }
 
-  /** Gives up every shard that has something folded in which `isKept` does not name. */
+  /** Drops every shard that contains a segment rejected by `isKept`. */
   keepOnly(isKept: (position: number, listing: SegmentListing) => boolean): void {
     for (const [number, stripe] of [...this.stripes]) {
       const isWhole = [...stripe.checksums].every(([position, checksum]) => isKept(position, { number, checksum }));
@@ -222,7 +239,7 @@ export class ParityShards {
     }
   }
 
-  /** Borrowed. */
+  /** Returns all shards and owed segments. The shards are borrowed. */
   all(): LooseShards {
     const shards = [...this.stripes].map(([number, { block }]) => ({
       number,
@@ -232,7 +249,7 @@ export class ParityShards {
     return { shards, owed: this.owed() };
   }
 
-  /** Hands everything over, with its memory. */
+  /** Hands over all shards and owed segments, including ownership of their memory. */
   takeOut(): LooseShards {
     const all = this.all();
     this.stripes.clear();
@@ -241,7 +258,7 @@ export class ParityShards {
     return all;
   }
 
-  /** The reverse, while there is nothing. */
+  /** Reverses `takeOut`. This instance must be empty. */
   putIn({ shards, owed }: LooseShards): void {
     for (const { number, block, contributions } of shards) {
       const { checksums } = this.putStripe(number, block);
@@ -250,18 +267,21 @@ export class ParityShards {
     for (const { position, number, checksum } of owed) this.owe(position, number, checksum);
   }
 
-  /** Gives everything up. */
+  /** Drops all shards and owed segments. */
   clear(): void {
     this.owing.clear();
     for (const [number, stripe] of this.stripes) this.dropStripe(number, stripe);
   }
 
-  /** Nothing of this position is in the shard, and nothing belongs into it that is not here. */
+  /** Returns whether the shard contains no segment of this position and none is still to be folded in. */
   private isEmptyAt(position: number, number: number): boolean {
     return this.stripes.get(number)?.checksums.has(position) !== true && !this.owesAt(position, number);
   }
 
-  /** The segment in the size of its shard, valid until the next call; undefined if its bytes are not those that were sealed. */
+  /**
+   * Returns the segment padded to its shard's size, valid until the next call, or undefined if its bytes differ from
+   * those that were sealed.
+   */
   private verified(number: number, bytes: Uint8Array, checksum: number): Uint8Array | undefined {
     if (bytes.length > this.layout.sizeBytes(number) || bytes.length % 4 !== 0) return undefined;
     const segment = this.paddedTo(number, bytes);
@@ -272,7 +292,7 @@ export class ParityShards {
     return this.owing.get(number)?.has(position) === true;
   }
 
-  /** The segment of this position is owed no more. */
+  /** Marks the segment of this position as no longer owed. */
   private settle(position: number, number: number): void {
     const owed = this.owing.get(number);
     owed?.delete(position);
@@ -285,7 +305,7 @@ export class ParityShards {
     checksums.set(position, checksum);
   }
 
-  /** In or out: it is the same. */
+  /** Folds the segment in or out, which is the same operation. */
   private mix(position: number, segment: Uint8Array, shard: Block): void {
     shard.loan?.detach();
     this.codec.fold(position, segment, this.parityIndex, shard.bytes);
@@ -314,7 +334,7 @@ export class ParityShards {
     for (const other of this.stripes.keys()) this.highest = Math.max(this.highest, other);
   }
 
-  /** The segment in the size of its shard, valid until the next call. */
+  /** Returns the segment padded to its shard's size, valid until the next call. */
   private paddedTo(number: number, bytes: Uint8Array): Uint8Array {
     const sizeBytes = this.layout.sizeBytes(number);
     assert(bytes.length <= sizeBytes, 'a segment fits its stripe');
@@ -328,8 +348,9 @@ export class ParityShards {
 }
 
 /**
- * What a parity holder does with the sealed and released segments of one partition: folds them into its parity shards and takes them
- * out again (docs/internals/replication.md, I8). Each is one synchronous step, so nobody sees a shard between two states.
+ * Folds one partition's sealed segments into a parity holder's shards, and unfolds its released ones
+ * (docs/internals/replication.md, I8). Each operation is one synchronous step, so no intermediate state of a shard is
+ * visible.
  */
 export class ParityFolds {
   private readonly shards: ParityShards;
@@ -340,22 +361,25 @@ export class ParityFolds {
     this.position = position;
   }
 
-  /** Folds a sealed segment whose bytes are here. If a bit of them has flipped since the seal, it is owed. */
+  /**
+   * Folds a sealed segment whose bytes are local. If they have been corrupted since the seal, it is marked as owed
+   * instead.
+   */
   fold(store: PartitionStore, number: number): void {
     const segment = store.table.get(number);
     if (store.isIntact(segment)) this.foldIntact(store, number);
     else this.owe(number, segment.checksum);
   }
 
-  /** Folds a sealed segment whose bytes have been held against its checksum in this turn. */
+  /** Folds a sealed segment whose checksum has been verified in this event-loop iteration. */
   foldIntact(store: PartitionStore, number: number): void {
     const { bytes, length, checksum } = store.table.get(number);
     this.shards.fold(this.position, number, bytes.subarray(0, length), checksum);
   }
 
   /**
-   * Takes a sealed segment in that has come with its bytes: they are folded as they lie there, and only its records get into the store. False:
-   * it is folded already, or is not whole; the store is then not to be used.
+   * Installs a sealed segment that arrived with its bytes. The bytes are folded in place, and only its records enter
+   * the store. Returns false if it is already folded or is not intact, after which the store must not be used.
    */
   takeIn(store: PartitionStore, image: SegmentImage): boolean {
     return this.shards.maybeFold(this.position, image.number, image.bytes, image.checksum) && store.restoreCoded(image);
@@ -365,27 +389,27 @@ export class ParityFolds {
     this.shards.unfold(this.position, number, bytes, checksum);
   }
 
-  /** The sealed segment belongs into its shard, and its bytes are not here. */
+  /** Marks as owed a sealed segment whose bytes are not local. */
   owe(number: number, checksum: number): void {
     this.shards.owe(this.position, number, checksum);
   }
 
-  /** Whether there is a shard of the stripe, whoever has folded something into it. */
+  /** Returns whether the stripe has a shard, with contributions from any position. */
   hasShard(number: number): boolean {
     return this.shards.shard(number) !== undefined;
   }
 
-  /** Whether the shard of the stripe holds nothing but segments of positions that `mayGo`. */
+  /** Returns whether the stripe's shard contains only segments of positions for which `mayGo` holds. */
   holdsOnly(number: number, mayGo: (position: number) => boolean): boolean {
     return this.shards.contributions(number).every(({ position }) => mayGo(position));
   }
 
-  /** Memory of all shards of the group. */
+  /** The memory of all shards of the group. */
   get heldBytes(): number {
     return this.shards.heldBytes;
   }
 
-  /** Whether shards come free when this partition gives its highest segments up. */
+  /** Whether shards are freed when this partition releases its highest segments. */
   get isInHighest(): boolean {
     return this.shards.isInHighest(this.position);
   }
@@ -394,7 +418,10 @@ export class ParityFolds {
     return this.shards.has(this.position, number, checksum);
   }
 
-  /** An acting primary's entry is committed; its store has the entry already, and keeps the bytes. */
+  /**
+   * Updates the parity for a committed entry of an acting primary, whose store has already applied the entry and keeps
+   * the raw bytes.
+   */
   onCommitted(store: PartitionStore, bytes: Uint8Array): void {
     visitEntry(bytes, {
       seal: (number) => this.fold(store, number),
@@ -403,17 +430,17 @@ export class ParityFolds {
     });
   }
 
-  /** The segment is lost: nobody has its bytes any more. See `ParityShards.forget`. */
+  /** Gives up a lost segment, whose bytes no node has any more. See `ParityShards.forget`. */
   forget(number: number, checksum: number): void {
     this.shards.forget(this.position, number, checksum);
   }
 
-  /** What is folded of this position; not what is owed. */
+  /** Returns this position's folded segments, excluding owed ones. */
   listings(): readonly SegmentListing[] {
     return this.shards.listings(this.position);
   }
 
-  /** Folds what is owed in, as far as its bytes are here. */
+  /** Folds in the owed segments whose bytes are local. */
   refoldRaw(store: PartitionStore): void {
     for (const { position, number, checksum } of this.shards.owed()) {
       const segment = store.table.maybe(number);
@@ -422,7 +449,10 @@ export class ParityFolds {
     }
   }
 
-  /** Drops the bytes of sealed segments, which are folded or owed: what is owed and could be folded in from here has been. */
+  /**
+   * Folds in the owed segments that are local, and then drops the bytes of all sealed segments, which are folded or
+   * owed.
+   */
   dropSealedBytes(store: PartitionStore): void {
     this.refoldRaw(store);
     for (const { number } of store.sealedListings()) if (store.table.get(number).isRaw) store.dropBytes(number);

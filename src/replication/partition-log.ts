@@ -1,52 +1,60 @@
 /**
- * The entries of a partition's log that a member still holds, by index and without gaps. Below the first one everything has been
- * applied and dropped; the index and epoch at which the log was cut are remembered, for the comparison with an Append's.
+ * Holds the entries of a partition's log that a member still retains, by index and without gaps. All entries before the
+ * first have been applied and dropped. The index and epoch of the last dropped entry are remembered, for matching
+ * against an Append.
  */
 import { assert } from '../base/assert.js';
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { LOG_ENTRY_BYTES } from './entry-codec.js';
 import type { LogEntry } from './messages.js';
 
-/** Dropped places at the front that are kept before the list is copied: dropping stays cheap however long the list. */
+/**
+ * The number of dropped slots kept at the front before the array is copied, so that dropping stays cheap however long
+ * the log is.
+ */
 const MAX_DROPPED = 1024;
 
 /** Writes the entries of one log to the disk. */
 export interface LogJournal {
-  /** In place of that index and all behind it. The bytes are borrowed for the call. */
+  /** Journals an entry, which replaces that index and all later ones. The bytes are borrowed for the call. */
   onEntry(entry: LogEntry): void;
-  /** At most the last index of the log. */
+  /** The index up to which entries are flushed, at most the last index of the log. */
   readonly flushedIndex: number;
-  /** Nothing is acknowledged before it is flushed. */
+  /** Whether acknowledgements wait for the flush. */
   readonly isWaitedFor: boolean;
-  /** Whether all nodes know the messages that say what is flushed. */
+  /** Whether all nodes support the messages that report flush progress. */
   readonly isTold: boolean;
 }
 
 export class PartitionLog {
-  /** Undefined: its entries are in memory only. */
+  /** Undefined if the entries are kept only in memory. */
   journal: LogJournal | undefined;
-  /** Committed, and flushed at every member that has a journal of it, as far as that is known here (I32). Never goes back. */
+  /**
+   * The index up to which entries are known here to be committed and flushed on every member that journals them (I32).
+   * It never decreases.
+   */
   durableIndex = 0;
-  /** base + entries.length - dropped. Only read by others. */
+  /** The last index, equal to base + entries.length - dropped. Read-only for other classes. */
   lastIndex: number;
-  /** entries[dropped] has index `base + 1`; the places before are dropped. */
+  /** entries[dropped] has index `base + 1`. The elements before it have been dropped. */
   private entries: (LogEntry | undefined)[] = [];
-  /** Bytes of all entries ever appended, up to and with each of `entries`. */
+  /** For each of `entries`, the cumulative size of all entries ever appended up to and including it. */
   private ends: number[] = [];
   private baseEnd = 0;
-  /** As `ends`, of what the entries cost; stays empty where nobody counts. */
+  /** The cumulative entry costs, parallel to `ends`. It stays empty if costs are not tracked. */
   private costs: number[] = [];
   private baseCost = 0;
   private dropped = 0;
   private base: number;
   private baseEpoch: number;
-  /** Entries are allocated from it and go back to it when they are dropped, so readers only borrow their bytes. */
+  /** The pool from which entries are allocated and to which dropped ones return, so readers only borrow their bytes. */
   readonly buffers: BufferPool;
   private readonly costOf: ((bytes: Uint8Array) => number) | undefined;
 
   /**
-   * An empty log after the entry at `index`, which was appended in `epoch`; 0 and 0: from the beginning.
-   * @param costOf what an entry costs (entry-codec.ts), where memory is counted.
+   * Creates an empty log after the entry at `index`, which was appended in `epoch`. With both 0, the log starts from
+   * the beginning.
+   * @param costOf Returns an entry's memory cost (entry-codec.ts). It is given only if memory is accounted for.
    */
   constructor(index = 0, epoch = 0, costOf?: (bytes: Uint8Array) => number, buffers = withoutRecycling()) {
     this.buffers = buffers;
@@ -55,12 +63,12 @@ export class PartitionLog {
     this.costOf = costOf;
   }
 
-  /** Index of the first entry held; one above lastIndex if there is none. */
+  /** The index of the first retained entry, or lastIndex + 1 if there is none. */
   get firstIndex(): number {
     return this.base + 1;
   }
 
-  /** Up to which this member may say that it has the entries (I31). */
+  /** The index up to which this member may acknowledge entries (I31). */
   get vouchedIndex(): number {
     return this.journal?.isWaitedFor === true ? this.journal.flushedIndex : this.lastIndex;
   }
@@ -69,45 +77,48 @@ export class PartitionLog {
     return this.entries.length === this.dropped ? this.baseEpoch : (this.entries.at(-1)?.epoch ?? 0);
   }
 
-  /** Bytes of the entries held. */
+  /** The bytes of the retained entries. */
   get bytes(): number {
     return this.bytesBetween(this.base, this.lastIndex);
   }
 
-  /** Memory of the entries held, and of the objects around them. */
+  /** The memory of the retained entries, including their objects. */
   get heldBytes(): number {
     return this.bytes + (this.entries.length - this.dropped) * LOG_ENTRY_BYTES;
   }
 
-  /** What all entries up to and with `index` have cost, on a scale of this log's own; clamped to what is held. */
+  /**
+   * Returns the cumulative cost of the entries through `index`, on a scale specific to this log. The index is clamped
+   * to the retained range.
+   */
   costAt(index: number): number {
     if (this.costOf === undefined || index <= this.base) return this.baseCost;
     return this.costs[Math.min(this.entries.length, this.dropped + index - this.base) - 1] ?? this.baseCost;
   }
 
-  /** Epoch of the entry at `index`, firstIndex - 1 included; undefined outside. */
+  /** Returns the epoch of the entry at `index`, for firstIndex - 1 .. lastIndex, and otherwise undefined. */
   epochAt(index: number): number | undefined {
     return index === this.base ? this.baseEpoch : this.entryAt(index)?.epoch;
   }
 
-  /** The entry at `index`; undefined outside of firstIndex..lastIndex. */
+  /** Returns the entry at `index`, or undefined outside firstIndex..lastIndex. */
   entryAt(index: number): LogEntry | undefined {
     return index > this.base ? this.entries[this.dropped + index - this.base - 1] : undefined;
   }
 
-  /** The entry at `index`, firstIndex..lastIndex. */
+  /** Returns the entry at `index`, which must be in firstIndex..lastIndex. */
   get(index: number): LogEntry {
     const entry = this.entryAt(index);
     if (entry === undefined) assert(false, 'the entry is held');
     return entry;
   }
 
-  /** Bytes of the entries behind `after` up to and with `index`, as far as they are held. */
+  /** Returns the bytes of the retained entries after `after`, up to and including `index`. */
   bytesBetween(after: number, index: number): number {
     return index <= after ? 0 : this.endOf(index) - this.endOf(after);
   }
 
-  /** Takes over entries that follow the last one. */
+  /** Appends entries that follow the last one, and takes ownership of them. */
   append(entries: readonly LogEntry[]): void {
     for (const entry of entries) {
       assert(entry.index === this.lastIndex + 1, 'entries are appended without gaps');
@@ -127,7 +138,7 @@ export class PartitionLog {
     this.append(entries.map(({ index, epoch, bytes }) => ({ index, epoch, bytes: this.buffers.copy(bytes) })));
   }
 
-  /** Drops the entries from `index` on, which is above what was dropped. */
+  /** Drops the entries from `index` on. `index` must be above the already dropped prefix. */
   truncateFrom(index: number): void {
     assert(index > this.base, 'only what is held is truncated');
     const first = Math.min(this.entries.length, this.dropped + index - this.base - 1);
@@ -137,8 +148,8 @@ export class PartitionLog {
   }
 
   /**
-   * Entries from `from` to `to`, both included, as far as they are held: the first one, and more until they have `maxBytes`.
-   * `from` is firstIndex or above.
+   * Returns the retained entries from `from` to `to` inclusive, limited to `maxBytes` but including at least the first.
+   * `from` must be at least firstIndex.
    */
   slice(from: number, to: number, maxBytes: number): LogEntry[] {
     assert(from > this.base, 'dropped entries are not asked for');
@@ -154,7 +165,7 @@ export class PartitionLog {
     return found;
   }
 
-  /** Drops the entries up to and with `index`, as far as they are held. */
+  /** Drops the retained entries up to and including `index`. */
   dropThrough(index: number): void {
     const end = Math.min(index, this.lastIndex);
     while (this.base < end) {
@@ -174,7 +185,7 @@ export class PartitionLog {
     this.dropped = 0;
   }
 
-  /** Where the entry at `index` ends, counted over all that were ever appended; clamped to what is held. */
+  /** Returns the cumulative end offset of the entry at `index`, clamped to the entries still held. */
   private endOf(index: number): number {
     if (index <= this.base) return this.baseEnd;
     return this.ends[Math.min(this.entries.length, this.dropped + index - this.base) - 1] ?? this.baseEnd;

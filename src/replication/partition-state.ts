@@ -1,8 +1,9 @@
 /**
- * What a node holds of one partition, whatever its role: it outlives every change from backup to primary and back.
+ * A node's state of one partition, independent of its role. It survives every change from replica to primary and back.
  *
- * Invariant: appliedIndex <= log.lastIndex, and the log holds every entry between the two. The store is the state at appliedIndex,
- * except at a primary that has taken over: there it is the state at log.lastIndex, and appliedIndex is the commit index.
+ * Invariant: appliedIndex <= log.lastIndex, and the log holds every entry between the two. The store is the state at
+ * appliedIndex, except on a primary that has taken over: there it is the state at log.lastIndex, and appliedIndex is
+ * the commit index.
  */
 import { assert } from '../base/assert.js';
 import { copyBytes } from '../base/bytes.js';
@@ -18,13 +19,13 @@ import type { PartitionLog } from './partition-log.js';
 export interface PartitionState {
   readonly store: PartitionStore;
   readonly log: PartitionLog;
-  /** Everything up to here is committed and applied. Never goes back. */
+  /** The index up to which all entries are committed and applied. It never decreases. */
   appliedIndex: number;
-  /** Of the entry at appliedIndex; what a new primary goes on from. */
+  /** The header of the entry at appliedIndex, from which a new primary continues. */
   header: EntryHeader;
 }
 
-/** Of one whose store is the state at `appliedIndex`. */
+/** Returns the image of a partition whose store is the state at `appliedIndex`. */
 export function imageOfState(position: number, { store, log, appliedIndex, header }: PartitionState): PartitionImage {
   const borrowed = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
   // The log may recycle the buffers of these entries before the image has been written.
@@ -33,8 +34,10 @@ export function imageOfState(position: number, { store, log, appliedIndex, heade
 }
 
 /**
- * Carries entries out as a receiver does: what they seal is folded at once (I8) and its bytes are dropped.
- * @param folds of a parity holder. @param awaited segments that a learner has not received yet; one that is released leaves it.
+ * Returns an applier that applies entries as a receiver does: a parity holder folds each sealed segment immediately
+ * (I8) and drops its bytes.
+ * @param folds Set for a parity holder.
+ * @param awaited The segments that a learner has not received yet. A released segment is removed from it.
  */
 export function applierTo(store: PartitionStore, folds: ParityFolds | undefined, awaited: Set<number>): EntryApplier {
   return new EntryApplier(store, {
@@ -58,7 +61,7 @@ export function applierTo(store: PartitionStore, folds: ParityFolds | undefined,
   });
 }
 
-/** Applies the entries behind appliedIndex up to and with `index`. Nothing where that is applied already. */
+/** Applies the entries after appliedIndex, up to and including `index`. Does nothing if they are already applied. */
 export function applyThrough(state: PartitionState, index: number, applier: EntryApplier): void {
   while (state.appliedIndex < index) {
     state.header = applier.apply(state.log.get(state.appliedIndex + 1).bytes);
@@ -66,33 +69,40 @@ export function applyThrough(state: PartitionState, index: number, applier: Entr
   }
 }
 
-/** What applying the entries that wait will take, beside the log that they lie in already. */
+/** Returns the memory needed to apply the pending entries, beyond what they already occupy in the log. */
 export function unappliedCost({ log, appliedIndex }: PartitionState): number {
   const held = log.bytesBetween(appliedIndex, log.lastIndex) + (log.lastIndex - appliedIndex) * LOG_ENTRY_BYTES;
   return Math.max(0, log.costAt(log.lastIndex) - log.costAt(appliedIndex) - held);
 }
 
 export interface ApplyHooks {
-  /** Numbers of the sealed segments that have not arrived yet; none at a backup. */
+  /** The numbers of the sealed segments that have not arrived yet. Empty on a replica. */
   readonly awaited: ReadonlySet<number>;
-  /** The segment is sealed now and its bytes are here. */
+  /** Called when the segment has been sealed and its bytes are local. */
   onSealed(number: number): void;
-  /** The segment is sealed now, and its bytes here were not those that the primary has sealed: they are dropped. */
+  /** Called when the segment has been sealed, but the local bytes differed from the primary's and were dropped. */
   onSealedDamaged(number: number, checksum: number): void;
-  /** The segment is gone, and its number free. These were its bytes, borrowed for the call. */
+  /** Called when the segment has been released and its number is free. Its `bytes` are borrowed for the call. */
   onReleased(number: number, bytes: Uint8Array, checksum: number): void;
-  /** The same of a segment that was awaited: it will not come, and `awaited` is to lose it. It may be folded here all the same. */
+  /**
+   * Like `onReleased`, for an awaited segment. It will not arrive and must be removed from `awaited`. It may
+   * nevertheless be folded on this node.
+   */
   onAwaitedReleased(number: number, bytes: Uint8Array, checksum: number): void;
-  /** The segment is gone, and its number free if it was in use here, and nobody has its bytes. One that was awaited will not come. */
+  /**
+   * Called when the segment is lost: no node has its bytes, and its number is free if it was in use here. An awaited
+   * segment will not arrive.
+   */
   onLost(number: number, checksum: number): void;
 }
 
 /**
- * Carries a committed entry out at a backup or a learner, whose store becomes, to the byte, what the primary's was after it.
+ * Applies a committed entry on a replica or learner, whose store becomes byte for byte what the primary's was after
+ * that entry.
  *
- * A learner's store lacks sealed segments that are still to come (`awaited`), and they come as they are at a later index; so what
- * a command says of records in them is left out: they come without those records. Whatever does not fit the store is a defect
- * here or at the primary, and asserted.
+ * A learner's store lacks the sealed segments that are still to come (`awaited`). They arrive as of a later index,
+ * without the records removed meanwhile, so the parts of commands that refer to their records are skipped. Anything
+ * else that does not fit the store is a bug here or on the primary, and fails an assertion.
  */
 export class EntryApplier implements EntryVisitor {
   private readonly store: PartitionStore;
@@ -105,7 +115,10 @@ export class EntryApplier implements EntryVisitor {
     this.hooks = hooks;
   }
 
-  /** Returns the header. @throws MalformedBytes */
+  /**
+   * Applies the entry and returns its header.
+   * @throws MalformedBytes
+   */
   apply(bytes: Uint8Array): EntryHeader {
     return visitEntry(bytes, this, this.lists);
   }

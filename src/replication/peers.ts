@@ -1,6 +1,4 @@
-/**
- * The other members of a partition as its primary sees them: how far each of them is, and what is sent to them.
- */
+/** Tracks a partition's other members on its primary: the progress of each, and what to send to them. */
 import { LIMITS } from '../base/limits.js';
 import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
 import type { GroupPort, LogEntry } from './messages.js';
@@ -9,19 +7,25 @@ import type { PartitionLog } from './partition-log.js';
 import type { PartitionState } from './partition-state.js';
 import type { TransferStream } from './transfer-stream.js';
 
-/** A peer is told a new commit index after this, when there is nothing else to send. */
+/** The delay after which a peer is sent a new commit index if there is nothing else to send. */
 const TELL_COMMIT_MS = 10;
-/** Where a commit waits for disks, that time is mostly over by then, and the next entry not far. */
+/**
+ * The longer delay for commits that wait for disks. TELL_COMMIT_MS has usually passed by the time of such a commit, and
+ * the next entry follows soon.
+ */
 const TELL_FLUSHED_COMMIT_MS = 50;
-/** An Append without an answer is followed by another, which shows what was lost. */
+/** The delay after which an unanswered Append is followed by a probe, which reveals what was lost. */
 const PROBE_MS = 200;
 
-/** What is seen here of the learners. */
+/** The part of Learners that this module uses. */
 interface Streams {
   streamOf(progress: PeerProgress): TransferStream | undefined;
 }
 
-/** Sends a primary's log to its peers: what each lacks, as far as its window allows, and empty Appends where they are owed. */
+/**
+ * Sends a primary's log to its peers: the entries that each lacks, as far as its window allows, and empty Appends when
+ * they are due.
+ */
 export class AppendSender {
   private readonly name: PartitionName;
   private readonly state: PartitionState;
@@ -35,7 +39,7 @@ export class AppendSender {
     this.port = port;
   }
 
-  /** @param isHurried memory comes free when the peer has applied what is committed */
+  /** @param isHurried Whether memory is freed once the peer has applied the committed entries. */
   sendTo(peer: PeerProgress, epoch: number, nowMs: number, isHurried = true): void {
     if (nowMs < peer.pausedUntilMs) return;
     if (peer.joinIndex > 0) this.sendToLearner(peer, epoch, nowMs);
@@ -82,7 +86,7 @@ export class AppendSender {
     }
   }
 
-  /** Whether nothing will have to be sent to a backup, however much time passes. */
+  /** Returns whether nothing needs to be sent to a replica, however much time passes. */
   isSettled(peer: PeerProgress): boolean {
     const hasAll = peer.isFollowing && peer.next > this.state.log.lastIndex;
     return hasAll && !peer.owesAppend && !peer.isWaitedFor && this.knowsAll(peer, this.state.appliedIndex);
@@ -127,53 +131,64 @@ export class AppendSender {
 }
 
 /**
- * `asked`: has not accepted an Append of this epoch yet, which would be its promise to refuse every earlier one.
- * `comparing`: has promised; it is sent empty Appends until one matches, since what follows one that is refused would be refused as well.
- * `following`: its log is ours from `held` on, and takes what is sent.
+ * A peer's replication state:
+ * - `asked`: it has not yet accepted an Append of this epoch, which would be its promise to refuse all earlier epochs.
+ * - `comparing`: it has promised. It is sent empty Appends until one matches, since anything after a refused Append
+ *   would be refused too.
+ * - `following`: its log matches ours from `held` on, and it accepts what is sent.
  */
 type PeerState = 'asked' | 'comparing' | 'following';
 
 /**
- * What a primary knows of one backup or learner in the current epoch: how far it has acknowledged, what is under way to it.
- * Forgotten with every epoch, since acknowledgements count only in the epoch that they were given in (docs/internals/replication.md, I5).
+ * What a primary knows about one replica or learner in the current epoch: how far it has acknowledged, and what is in
+ * flight to it. This is reset with every epoch, since acknowledgements count only in the epoch in which they were given
+ * (docs/internals/replication.md, I5).
  */
 export class PeerProgress {
   readonly member: GroupMember;
-  /** Of a learner's stream; 0 for a backup. */
+  /** The join index of a learner's stream, or 0 for a replica. */
   readonly joinIndex: number;
   state: PeerState = 'asked';
-  /** Acknowledged in this epoch up to here: matched < next. */
+  /** The index acknowledged in this epoch. Invariant: matched < next. */
   matched = 0;
-  /** Is known to be in its log up to here, by acknowledgements of earlier epochs of this primary too: matched <= held. */
+  /**
+   * The index known to be in its log, including by acknowledgements from this primary's earlier epochs. Invariant:
+   * matched <= held.
+   */
   held = 0;
-  /** Applied there up to here, in whatever epoch; never goes back. */
+  /** The index that it has applied, in any epoch. It never decreases. */
   applied = 0;
-  /** Whether it has told of one in this epoch. */
+  /** Whether it has reported a journal in this epoch. */
   hasJournal = false;
-  /** In this epoch it has said that its journal has the entries up to here; without one, `matched`: its disk promises nothing. */
+  /**
+   * The flushed index that it has reported in this epoch. Without a journal this equals `matched`, since its disk
+   * guarantees nothing.
+   */
   flushed = 0;
   reportedDurable = 0;
-  /** Entries below have been sent over the connection that stands. */
+  /** The next index to send. Earlier entries have been sent on the current connection. */
   next: number;
-  /** Whether an Append has to go out even if it is empty: to open the epoch, to tell the commit index, to be answered. */
+  /**
+   * Whether an Append must be sent even if empty: to open the epoch, to announce the commit index, or to get a reply.
+   */
   owesAppend = true;
-  /** The last commit index that it was told. */
+  /** The last commit index sent to it. */
   reportedCommit = 0;
   lastSentMs = -Infinity;
-  /** When the oldest Append that is not acknowledged was sent; undefined: all are. */
+  /** When the oldest unacknowledged Append was sent, or undefined if all are acknowledged. */
   unacknowledgedSinceMs: number | undefined;
-  /** Entries up to here, on the log's scale of costs, have been granted by it. */
+  /** The cumulative log cost up to which the peer has granted memory. */
   private grantedThrough = 0;
-  /** How it stood with its memory when it was last heard, which was at `heardAtMs`. */
+  /** Its last reported memory pressure, received at `heardAtMs`. */
   pressure: Pressure = 'none';
   heardAtMs = -Infinity;
-  /** Memory to ask it for with the next Append; when it was asked last. */
+  /** The memory to request from it with the next Append, and the time of the last request. */
   askedBytes = 0;
   askedAtMs = -Infinity;
-  /** Nothing is sent before: the peer's map is older than this epoch. */
+  /** Nothing is sent before this time, because the peer's map is older than this epoch. */
   pausedUntilMs = -Infinity;
 
-  /** @param heldIndex what it has for certain: everything behind that is sent to it. */
+  /** @param heldIndex The index that it certainly has. All later entries are sent to it. */
   constructor(member: GroupMember, joinIndex: number, heldIndex: number) {
     this.member = member;
     this.joinIndex = joinIndex;
@@ -189,31 +204,31 @@ export class PeerProgress {
     return this.state === 'following';
   }
 
-  /** For an acknowledgement, or for its disk. */
+  /** Whether the primary is waiting for its acknowledgement or its flush. */
   get isWaitedFor(): boolean {
     return this.unacknowledgedSinceMs !== undefined || this.flushed < this.matched;
   }
 
-  /** What entries behind the last one of `log` may cost it. */
+  /** Returns the memory that it has granted for entries after the last one of `log`. */
   grantedBytes(log: PartitionLog): number {
     if (this.grantedThrough >= Number.MAX_SAFE_INTEGER) return Infinity;
     return this.grantedThrough - log.costAt(log.lastIndex);
   }
 
-  /** It has granted `freeBytes` behind `index`. */
+  /** Records that it has granted `freeBytes` for the entries after `index`. */
   onGranted(log: PartitionLog, index: number, freeBytes: number): void {
     // What comes late, of an index that is dropped here, says less than what was told since.
     if (index < log.firstIndex - 1) return;
     this.grantedThrough = Math.max(this.grantedThrough, log.costAt(index) + freeBytes);
   }
 
-  /** A learner's stream begins with the state at `index`. */
+  /** Starts a learner's progress from the state at `index`, where its stream begins. */
   beginAt(index: number): void {
     this.matched = this.held = this.flushed = index;
     this.next = index + 1;
   }
 
-  /** The opening Append, or the answer to it, may be lost. */
+  /** Reopens the epoch, because the opening Append or its reply may have been lost. */
   reopen(): void {
     this.state = 'asked';
     this.owesAppend = true;
@@ -241,7 +256,7 @@ export class PeerProgress {
     this.unacknowledgedSinceMs = this.matched >= this.next - 1 ? undefined : nowMs;
   }
 
-  /** Sends again from behind what the peer has for certain. */
+  /** Resends everything after the index that the peer certainly has. */
   rewind(): void {
     if (this.state === 'following') this.state = 'comparing';
     this.next = this.held + 1;

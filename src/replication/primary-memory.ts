@@ -1,12 +1,15 @@
 /**
- * Memory as the primary of a partition sees it: what a change may cost now, being the least of what this node has free and what the
- * other members have granted; how the worst off of them stands; and whether cleaning may go on (store/reclaim/memory-cap.ts).
+ * Tracks memory for a partition's primary. It computes the allowance for a change, which is the minimum of this node's
+ * free memory and the other members' grants. It also tracks the highest memory pressure among the members, and whether
+ * cleaning may proceed (store/reclaim/memory-cap.ts).
  *
- * Writes stay within the allowance. What frees memory (deletes, moves, releases) may take from the reserves of all members, and so
- * goes on in small steps while there is little: one segment to move to, one release under way.
+ * Writes stay within the allowance. Operations that free memory (deletes, moves, releases) may use the reserves of all
+ * members, so they proceed in small steps while memory is scarce: one target segment for moves, and one release in
+ * progress.
  *
- * A member may be full of parity and lead nothing that it could evict. With a policy that evicts, the primary then makes room in its own
- * partition though its own node has enough (actors/ecc/local-groups.ts); as long as that gains anything, memory is coming back there.
+ * A member may be full of parity and not be primary of anything that it could evict. With an eviction policy, the
+ * primary then frees memory in its own partition even though its own node has enough (actors/ecc/local-groups.ts). As
+ * long as that gains anything, the member counts as relieving.
  */
 import type { SharedMemory } from '../store/reclaim/memory-cap.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
@@ -17,42 +20,42 @@ import type { ParityFolds } from './parity-shards.js';
 import type { PartitionState } from './partition-state.js';
 import type { EntryRecorder } from './recorded-store.js';
 
-/** A member is asked again for memory after this. */
+/** The minimum interval between memory requests to a member. */
 const ASK_AGAIN_MS = 5;
-/** Cleaning begins no step while as much of a unit has not been applied everywhere. */
+/** Cleaning starts no step while this fraction of a unit has not been applied on all members. */
 const PACE_SHARE = 0.5;
-/** With so many units allowed there is plenty. */
+/** An allowance of this many units counts as plentiful. */
 const PLENTY_UNITS = 4;
-/** With more than this part of the cap in use, what is dead is cleaned at once. */
+/** With more than this fraction of the memory limit in use, dead records are cleaned immediately. */
 const AMPLE_SHARE = 0.5;
 
 export interface PrimaryMemoryDeps {
   readonly memory: NodeMemory;
   readonly state: PartitionState;
   readonly releases: ReleaseQueue;
-  /** All members but the primary, and the learners that it counts. */
+  /** Returns all members except the primary, plus the counted learners. */
   readonly peers: () => Iterable<PeerProgress>;
-  /** Every member, this one included, has applied up to here. */
+  /** Returns the index that every member, including this one, has applied. */
   readonly appliedEverywhere: () => number;
-  /** Has the changes that are in no entry of the log yet. */
+  /** Returns the recorder, which holds the changes that are not yet in a log entry. */
   readonly recorder: () => Pick<EntryRecorder, 'openBytes' | 'costBytes'> | undefined;
-  /** At a stand-in, which has not the segments but their code. */
+  /** Set on an acting primary, which has the parity of the segments instead of their bytes. */
   readonly folds: ParityFolds | undefined;
-  /** Whether this node leads another position of the group as well. */
+  /** Returns whether this node is also primary of that other position of the group. */
   readonly leads: (position: number) => boolean;
 }
 
 export class PrimaryMemory implements SharedMemory {
   private readonly deps: PrimaryMemoryDeps;
   private denied = 0;
-  /** Whether making room for members that are full has been of any use, last time. */
+  /** Whether the last attempt to free memory for full members was of any use. */
   private canHelp = true;
 
   constructor(deps: PrimaryMemoryDeps) {
     this.deps = deps;
   }
 
-  /** What a change may cost now. Infinity where nobody has a cap. */
+  /** The maximum cost of a change now. Infinity if no member has a memory limit. */
   get allowanceBytes(): number {
     const { memory, state, peers, recorder } = this.deps;
     let bytes = memory.freeBytes;
@@ -62,7 +65,7 @@ export class PrimaryMemory implements SharedMemory {
     return bytes;
   }
 
-  /** Of the member that is worst off. */
+  /** The highest memory pressure among the members. */
   get pressure(): Pressure {
     const { memory, peers } = this.deps;
     let worst = PRESSURES.indexOf(memory.pressure);
@@ -73,22 +76,22 @@ export class PrimaryMemory implements SharedMemory {
     return PRESSURES[worst] ?? 'none';
   }
 
-  /** As this node's, which stands for that of all members. */
+  /** This node's consumer reserve, which stands in for that of all members. */
   get consumerReserveBytes(): number {
     return this.deps.memory.consumerReserveBytes;
   }
 
-  /** Whether values may grow by a change that costs so much. */
+  /** Returns whether values may grow through a change of this cost. */
   hasSpaceFor(bytes: number): boolean {
     return bytes <= this.allowanceBytes && this.pressure === 'none';
   }
 
-  /** Whether a member has nothing to make room with, and this primary has to. */
+  /** Whether a member cannot free memory itself, so that this primary must. */
   get isCalledOn(): boolean {
     return this.mayHelp(({ pressure }) => pressure === 'full');
   }
 
-  /** Whether that may be next, with the news of a member that is short. */
+  /** Whether a member is short of memory, so that its next report may ask for help. */
   get mayBeCalledOn(): boolean {
     return this.mayHelp(({ pressure }) => pressure !== 'none');
   }
@@ -100,20 +103,21 @@ export class PrimaryMemory implements SharedMemory {
     return false;
   }
 
-  /** Room has been made for members that are full, as far as this partition has anything to make it with. */
+  /** Records whether this partition was able to free memory for members that are full. */
   onHelped(hasGained: boolean): void {
     this.canHelp = hasGained;
   }
 
-  /** Every member has been heard since `sinceMs`. */
+  /** Returns whether every member has been heard from since `sinceMs`. */
   isKnownSince(sinceMs: number): boolean {
     for (const peer of this.deps.peers()) if (peer.heardAtMs < sinceMs) return false;
     return true;
   }
 
   /**
-   * A change that costs `bytes` waits: all members are asked for as much, and how they stand. Those who have enough are asked as well, since
-   * a refusal rests on news of every member. Whether there was any to ask.
+   * Asks all members for `bytes` and for their memory state, because a change of that cost is waiting. Members with
+   * enough memory are asked too, since a refusal requires a fresh report from every member. Returns whether any member
+   * was asked.
    */
   ask(bytes: number, nowMs: number): boolean {
     const { memory, peers } = this.deps;
@@ -129,7 +133,7 @@ export class PrimaryMemory implements SharedMemory {
     return hasAsked;
   }
 
-  /** What has been set off and will free memory, or at least has to be over before more is set off. */
+  /** Whether work is in progress that will free memory, or that must at least finish before more is started. */
   get isReleasing(): boolean {
     const { releases, memory } = this.deps;
     // Each has its bytes in the log of every member until it is applied.
@@ -137,18 +141,18 @@ export class PrimaryMemory implements SharedMemory {
     return !releases.isEmpty || (!this.hasPlenty && this.unappliedBytes >= memory.unitBytes * PACE_SHARE);
   }
 
-  /** Bytes of segments that come free here when all members have applied what they are told. */
+  /** The bytes of the segments that this node frees once all members have applied their release. */
   get releasingBytes(): number {
     return this.deps.releases.bytes;
   }
 
-  /** So much of what only frees memory is under way that no more should be added. */
+  /** Whether so much memory-freeing work is in flight that no more should be added. */
   get isBehind(): boolean {
     const { memory } = this.deps;
     return memory.isLimited && this.allowanceBytes <= 0 && this.unappliedBytes >= memory.unitBytes;
   }
 
-  /** What was last denied to moves, and may be asked for; 0: nothing. */
+  /** The memory last denied to moves, which may be requested from the members, or 0. */
   get deniedBytes(): number {
     return this.denied;
   }
@@ -179,7 +183,10 @@ export class PrimaryMemory implements SharedMemory {
     return false;
   }
 
-  /** A data holder has the bytes themselves; a stand-in has a part in a shard, which stays while anybody else's segment is in it. */
+  /**
+   * Returns whether releasing the segment frees memory on this node. A data holder has the bytes themselves. An acting
+   * primary has only a contribution to a shard, which stays while it contains another primary's segment.
+   */
   frees(number: number): boolean {
     const { folds, leads } = this.deps;
     return folds === undefined || folds.holdsOnly(number, leads);
@@ -200,10 +207,13 @@ export class PrimaryMemory implements SharedMemory {
   }
 }
 
-/** Segments that a primary has released in its log and keeps until every member has applied that (docs/internals/replication.md, I9). */
+/**
+ * The segments that a primary has released in its log, kept until every member has applied the release
+ * (docs/internals/replication.md, I9).
+ */
 export class ReleaseQueue {
   private readonly store: PartitionStore;
-  /** In order of index. */
+  /** The pending releases in index order. */
   private waiting: { readonly number: number; readonly index: number; readonly bytes: number }[] = [];
   private waitingBytes = 0;
 
@@ -215,7 +225,7 @@ export class ReleaseQueue {
     return this.waiting.length === 0;
   }
 
-  /** Memory of the segments that wait. */
+  /** The memory of the queued segments. */
   get bytes(): number {
     return this.waitingBytes;
   }
@@ -229,7 +239,7 @@ export class ReleaseQueue {
     }
   }
 
-  /** Every member has applied the log up to `index`: bytes are freed, numbers may be used again. */
+  /** Frees the segments released up to `index`, which every member has applied. Their numbers may then be reused. */
   free(index: number): void {
     while (this.waiting[0] !== undefined && this.waiting[0].index <= index) {
       const [{ number, bytes } = { number: 0, bytes: 0 }] = this.waiting.splice(0, 1);

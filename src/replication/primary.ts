@@ -1,14 +1,17 @@
 /**
- * The primary of a partition (docs/internals/replication.md; configurations come from outside, as in Lamport, Malkhi, Zhou, "Vertical Paxos
- * and primary-backup replication", PODC 2009): gives every change the next index, sends it to all backups and learners, and holds
- * it committed when all members, and every learner that it counts, have it.
+ * The primary of a partition (docs/internals/replication.md). It assigns each change the next index, sends it to all
+ * replicas and learners, and commits it once all members and all counted learners have it. Configurations come from
+ * outside, as in Lamport, Malkhi, Zhou, "Vertical Paxos and primary-backup replication", PODC 2009.
  *
- * State: what it has inherited is applied when it is committed, as at a backup. From then on it serves, and its store is the
- * newest state, uncommitted entries included. Messages: Append out, AppendReply in; frames to learners (transfer-stream.ts).
- * I5: an acknowledgement counts in its epoch only. I6: all members and all counted learners. I9: a released segment is freed, and its
- * number used again, when all members have applied the release. Nothing is committed before all members have promised.
+ * State: inherited entries are applied as they are committed, as on a replica. After that the primary serves, and its
+ * store is the newest state, including uncommitted entries. Messages: it sends Append, receives AppendReply, and sends
+ * frames to learners (transfer-stream.ts).
  *
- * Owned by GroupReplica. It does not know the lease: whoever answers a client asks for that (actors/ecc).
+ * I5: an acknowledgement counts only in its epoch. I6: a commit needs all members and all counted learners. I9: a
+ * released segment is freed, and its number reused, only once all members have applied the release. Nothing is
+ * committed before all members have promised the epoch.
+ *
+ * GroupReplica owns it. It knows nothing of the lease, which the code that replies to clients checks (actors/ecc).
  */
 import { assert } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
@@ -30,41 +33,44 @@ import type { RecordedStore } from './recorded-store.js';
 import type { TransferPace } from './transfer-pace.js';
 import type { LearnerProgress } from './transfer-stream.js';
 
-/** An entry with more bytes takes no further changes. */
+/** An entry larger than this accepts no further changes. */
 const FULL_ENTRY_BYTES = 64 * 1024;
-/** Versions begin so much higher each time that entries are undone, and half as many can be: none is given twice (I32). */
+/**
+ * The amount by which versions are raised each time that entries are undone. At most half as many entries can be
+ * undone, so no version is assigned twice (I32).
+ */
 const UNDONE_VERSIONS = 2 ** 24;
-/** A peer whose map is behind is asked again after this. */
+/** The retry delay for a peer whose map is behind. */
 const NOT_YET_PAUSE_MS = 10;
 
 /** The part of a group's configuration that concerns one partition. */
 export interface PartitionConfiguration {
   readonly epoch: number;
-  /** All members but the primary itself. */
+  /** All members except the primary itself. */
   readonly backups: readonly GroupMember[];
   readonly learners: readonly JoiningMember[];
-  /** Whose data position it is: who leads the partition when he is in sync. */
+  /** The holder of the data position, which is the partition's primary when it is in sync. */
   readonly holder: NodeId;
-  /** No index above it is given out. */
+  /** The bound above which no index is assigned. */
   readonly versionFloor: number;
-  /** How often the group has gone back to its disks; left out: never. */
+  /** The number of times that the group has been rolled back to its disks. Defaults to 0. */
   readonly undone?: number | undefined;
-  /** The map lists former members of the group, so nothing new may be committed (I35). */
+  /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
   readonly hasFormerMembers?: boolean;
 }
 
 export interface PrimaryDeps {
   readonly name: PartitionName;
   readonly state: PartitionState;
-  /** At a parity position: an acting primary folds what is committed like every other parity holder. */
+  /** Set at a parity position, where an acting primary folds committed segments like any other parity holder. */
   readonly folds: ParityFolds | undefined;
-  /** Whether this node leads another position of the group as well. */
+  /** Returns whether this node is also primary of that other position of the group. */
   readonly leads: (position: number) => boolean;
-  /** Makes decisions on `state`, which is applied to the end of its log then. */
+  /** Creates the store that executes requests on `state`, which by then is applied to the end of its log. */
   readonly newStore: () => RecordedStore;
-  /** Of the node. */
+  /** The node's memory accounting. */
   readonly memory: NodeMemory;
-  /** Of the group. */
+  /** The group's cached memory sums. */
   readonly sums: KeptSums;
   readonly pace: TransferPace;
   readonly journal?: Pick<GroupJournal, 'restsSinceMs'> | undefined;
@@ -72,7 +78,7 @@ export interface PrimaryDeps {
 }
 
 export class Primary {
-  /** Of the configuration. Only read by others. */
+  /** The epoch of the configuration. Read-only for other classes. */
   epoch: number;
   private readonly deps: PrimaryDeps;
   private configuration: PartitionConfiguration;
@@ -82,11 +88,14 @@ export class Primary {
   private readonly releases: ReleaseQueue;
   readonly memory: PrimaryMemory;
   private readonly changes = new NewestChanges();
-  /** Entries up to here were there when the office was taken over. */
+  /** The last log index when this node became primary. */
   private readonly inheritedIndex: number;
-  /** Set when all members have promised and all that was inherited is committed and applied; from then on the newest state. */
+  /**
+   * The newest state. It is set once all members have promised the epoch and all inherited entries are committed and
+   * applied.
+   */
   private newest: RecordedStore | undefined;
-  /** Answers nothing in epochs up to this one. */
+  /** The primary serves nothing in epochs up to and including this one. */
   private letGoEpoch = 0;
 
   constructor(deps: PrimaryDeps, configuration: PartitionConfiguration) {
@@ -111,14 +120,14 @@ export class Primary {
     this.openEpoch([]);
   }
 
-  /** The newest state; changed inside `change` only. */
+  /** The newest state. It may be modified only inside `change`. */
   get store(): SegmentStore {
     if (this.newest === undefined) assert(false, 'a primary that has not taken over answers nothing');
     this.deps.sums.forget();
     return this.newest.segments;
   }
 
-  /** Of the newest entry, the one included that still takes changes. */
+  /** The index of the newest entry, including the one that is still open for changes. */
   get lastIndex(): number {
     const isOpen = this.newest !== undefined && this.newest.recorder.openBytes > 0;
     return this.deps.state.log.lastIndex + (isOpen ? 1 : 0);
@@ -128,38 +137,41 @@ export class Primary {
     return this.deps.state.appliedIndex;
   }
 
-  /** No power cut undoes the entries up to here, where there are journals; else the commit index. */
+  /** With journals, the index up to which entries survive a power failure. Otherwise the commit index. */
   get durableIndex(): number {
     return this.deps.state.log.durableIndex;
   }
 
-  /** It has taken over and has not let go. Its answers need a lease all the same. */
+  /** Whether this primary has taken over and has not released the partition. Its replies still need a lease. */
   get serving(): boolean {
     return this.newest !== undefined && this.letGoEpoch < this.epoch;
   }
 
-  /** Its store has changes that are not committed. */
+  /** Whether its store has uncommitted changes. */
   get isAhead(): boolean {
     return this.newest !== undefined && this.lastIndex > this.commitIndex;
   }
 
-  /** Whether it has entries that it may not commit before the former members of the group are forgotten (I35). */
+  /** Whether it has entries that cannot commit until the group's former members are forgotten (I35). */
   get waitsToCommit(): boolean {
     return this.configuration.hasFormerMembers === true && this.lastIndex > this.knownCommitted();
   }
 
-  /** `flush` has nothing to do until something happens. */
+  /** Whether `flush` has nothing to do until the next input. */
   get isAtRest(): boolean {
     const isSettled = this.newest !== undefined && !this.isAhead && this.learners.isEmpty;
     return isSettled && this.backups.every((peer) => this.sender.isSettled(peer));
   }
 
-  /** No other member: even what it acknowledges needs the lease (I6). */
+  /** Whether there is no other member, in which case even acknowledgements of writes need the lease (I6). */
   get isAlone(): boolean {
     return this.backups.length === 0;
   }
 
-  /** So much is uncommitted, or the log is so near the end of its indexes, that no writes should be taken now. */
+  /**
+   * Whether writes must wait (backpressure), because so much is uncommitted or the log is near the end of its index
+   * range.
+   */
   get isFull(): boolean {
     const { log } = this.deps.state;
     return (
@@ -171,20 +183,21 @@ export class Primary {
     );
   }
 
-  /** Memory that may still be needed to apply what was inherited. */
+  /** The memory that may still be needed to apply the inherited entries. */
   get promisedBytes(): number {
     return this.newest === undefined ? unappliedCost(this.deps.state) : 0;
   }
 
-  /** Bytes of segments that are cut for learners and not sent. */
+  /** The bytes of segments that have been cut for learners and not yet sent. */
   get frameBytes(): number {
     return this.learners.heldBytes;
   }
 
   /**
-   * Lets `work` decide and change the store, and writes down what it did, even if it throws. Changes of one turn share an entry, which `flush`
-   * closes. `index`: what an answer about it waits for; 0 if nothing was changed.
-   * @param isOneStep it is in one entry, so that no other primary ever goes on with a part of it
+   * Lets `work` change the store, and records the changes even if it throws. The changes of one event-loop iteration
+   * share an entry, which `flush` closes. The returned `index` is what a reply must wait for, or 0 if nothing changed.
+   * @param isOneStep Whether the change must be in a single entry, so that no later primary continues with only a part
+   *   of it.
    */
   change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
     const { newest } = this;
@@ -212,8 +225,8 @@ export class Primary {
   }
 
   /**
-   * Ends all keys, by an entry of its own that is nothing but a header: those whose value has a lower version than its index. The answer waits for
-   * `index`.
+   * Deletes all keys with a separate entry that consists only of a header. It covers the keys whose value has a lower
+   * version than that of its index. The reply must wait for `index`.
    */
   endAllKeys(): { readonly removed: number; readonly index: number } {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
@@ -239,7 +252,10 @@ export class Primary {
     this.deps.sums.end();
   }
 
-  /** The version that a new value of the key with this tag takes: the index of its entry, which has no other value of that key. */
+  /**
+   * Returns the version for a new value of the key with this tag: the index of its entry, which contains no other value
+   * of that key.
+   */
   nextVersion(tag: number): number {
     const { log } = this.deps.state;
     const recorder = this.newest?.recorder;
@@ -248,7 +264,7 @@ export class Primary {
     return this.versionAt(log.lastIndex + recorder.pieceCount + 1);
   }
 
-  /** Of the values in that entry. */
+  /** Returns the version of the values in the entry at `index`. */
   versionAt(index: number): number {
     return index + (this.configuration.undone ?? 0) * UNDONE_VERSIONS;
   }
@@ -258,14 +274,14 @@ export class Primary {
     for (const bytes of entries) log.append([{ index: log.lastIndex + 1, epoch: this.epoch, bytes }]);
   }
 
-  /** What comes next is in another entry. */
+  /** Closes the current entry, so that subsequent changes go into a new one. */
   private closeEntry(): void {
     if (this.newest === undefined) return;
     this.append(this.newest.recorder.takeEntry());
     this.maybeCommit();
   }
 
-  /** Index that an answer about this tag waits for (I7); 0: all that concerns it is committed. */
+  /** Returns the index that a reply about this tag must wait for (I7), or 0 if all its changes are committed. */
   uncommittedIndexOf(tag: number): number {
     const index = this.changes.indexOf(tag);
     return index > this.commitIndex ? index : 0;
@@ -283,7 +299,7 @@ export class Primary {
     this.maybeCommit();
   }
 
-  /** Answers nothing more in epochs up to `epoch`. */
+  /** Stops serving in epochs up to `epoch`. */
   letGo(epoch: number): void {
     this.letGoEpoch = Math.max(this.letGoEpoch, epoch);
   }
@@ -297,7 +313,9 @@ export class Primary {
     this.maybeCommit();
   }
 
-  /** The office ends: takes back what is in the store and not committed, so that the store is the state at the commit index. */
+  /**
+   * Gives up the primary role and rolls back uncommitted changes, so that the store is the state at the commit index.
+   */
   resign(): void {
     const { store } = this.deps.state;
     this.learners.close();
@@ -308,7 +326,7 @@ export class Primary {
     for (const number of store.releasingNumbers()) store.finishRelease(number);
   }
 
-  /** The office ends, and what it was about is given up. */
+  /** Gives up the primary role without a rollback, because the partition's state is being discarded. */
   abandon(): void {
     this.newest = undefined;
     this.learners.close();
@@ -343,7 +361,7 @@ export class Primary {
     }
   }
 
-  /** The journal has more of the log, or is not waited for any more. */
+  /** Called when the journal has flushed more of the log, or is no longer waited for. */
   onFlushed(): void {
     this.maybeCommit();
   }
@@ -359,7 +377,7 @@ export class Primary {
 
   // ------------------------------------------------------------------ time
 
-  /** Sends what there is to send. */
+  /** Sends all pending output. */
   flush(nowMs: number): void {
     const { newest, learners, sender } = this;
     const { memory, state } = this.deps;
@@ -382,7 +400,7 @@ export class Primary {
       .map(({ member, joinIndex }) => ({ ...name, epoch: this.epoch, learner: member, joinIndex }));
   }
 
-  /** Join indexes of streams that have broken. */
+  /** Returns the join indexes of the broken streams. */
   brokenJoins(): readonly number[] {
     return this.learners.brokenJoins();
   }
@@ -391,7 +409,7 @@ export class Primary {
     return this.learners.progress();
   }
 
-  /** Since when the oldest Append to each peer has been unacknowledged. */
+  /** Yields, for each peer, the time since which its oldest Append has been unacknowledged. */
   *unacknowledged(): IterableIterator<{ readonly peer: GroupMember; readonly sinceMs: number }> {
     for (const { member, unacknowledgedSinceMs: sinceMs } of [...this.backups, ...this.learners.open()]) {
       if (sinceMs !== undefined) yield { peer: member, sinceMs };
@@ -440,7 +458,7 @@ export class Primary {
     this.releases.free(this.appliedEverywhere());
   }
 
-  /** A backup may know of more committed entries than a primary that has just taken over. */
+  /** A replica may know of more committed entries than a primary does just after a failover. */
   private knownCommitted(): number {
     return Math.max(this.commitIndex, ...this.backups.map(({ applied }) => applied));
   }
@@ -472,7 +490,7 @@ export class Primary {
     return this.learners.isEmpty ? this.backups : [...this.backups, ...this.learners.counted()];
   }
 
-  /** Every member, this one included, has applied up to here. */
+  /** Returns the index up to which every member, including this one, has applied. */
   private appliedEverywhere(): number {
     let index = this.commitIndex;
     for (const peer of this.backups) index = Math.min(index, peer.applied);
@@ -480,27 +498,28 @@ export class Primary {
   }
 }
 
-/** A power of two. */
+/** The number of buckets for tags. It must be a power of two. */
 const TAG_PLACES = 4_096;
 
 /**
- * Up to which index the log has to be committed for what is under a tag to be (docs/internals/replication.md, I7). Tags that end alike share a place: an
- * answer about one may then wait for the other, which does no harm.
+ * Tracks, per tag, the index up to which the log must be committed for that tag's data to be committed
+ * (docs/internals/replication.md, I7). Tags with equal low bits share a bucket, so a reply about one may wait for
+ * another, which is harmless.
  */
 class NewestChanges {
   private readonly indexes = new Float64Array(TAG_PLACES);
 
-  /** The entry at `index`, the newest, changes what is under these tags. */
+  /** Records that the newest entry, at `index`, changes the keys with these tags. */
   add(index: number, tags: readonly number[]): void {
     for (const tag of tags) this.indexes[tag & (TAG_PLACES - 1)] = index;
   }
 
-  /** The entry at `index`, the newest, changes everything. */
+  /** Records that the newest entry, at `index`, changes all keys. */
   addAll(index: number): void {
     this.indexes.fill(index);
   }
 
-  /** 0: nothing has changed there since this node became the primary. */
+  /** Returns the index of the last change under the tag, or 0 if there has been none since this node became primary. */
   indexOf(tag: number): number {
     return this.indexes[tag & (TAG_PLACES - 1)] ?? 0;
   }

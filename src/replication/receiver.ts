@@ -1,12 +1,15 @@
 /**
- * A backup or learner of a partition (docs/internals/replication.md): takes the primary's log, applies what it is told to be committed,
- * acknowledges. A learner first takes the beginning of its stream, and the segments in between (I12).
+ * A replica or learner of a partition (docs/internals/replication.md). It receives the primary's log, acknowledges it,
+ * and applies the entries reported as committed. A learner first receives the start of its stream, and then segments
+ * interleaved with the entries (I12).
  *
- * State: a PartitionState whose store is the state at appliedIndex; entries behind it wait in the log, where a primary of a later
- * epoch may replace them. A learner has none before its stream begins. It answers the beginning with what it has already
- * (TransferKept), once that is decided; until then it acknowledges entries and applies none.
- * I5: an acknowledgement names the index up to which that very Append was matched. Accepting an Append is the promise of its
- * epoch: from the moment that the map here has an epoch, Appends of earlier ones are refused.
+ * State: a PartitionState whose store is the state at appliedIndex. Later entries wait in the log, where the primary of
+ * a later epoch may replace them. A learner has no state until its stream begins. It answers the start with the
+ * segments that it already has (TransferKept) once that is decided; until then it acknowledges entries but applies
+ * none.
+ *
+ * I5: an acknowledgement names the index up to which that particular Append was matched. Accepting an Append promises
+ * its epoch: as soon as the local map has an epoch, Appends of earlier epochs are refused.
  */
 import { assert } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
@@ -35,11 +38,11 @@ import { applierTo, applyThrough, type EntryApplier, type PartitionState, unappl
 
 export interface ReceiverDeps {
   readonly name: PartitionName;
-  /** At a parity position. */
+  /** Set at a parity position. */
   readonly folds: ParityFolds | undefined;
-  /** What a learner has from before. */
+  /** The segments that a learner has retained from before. */
   readonly kept: ReusableSegments;
-  /** An empty store for a stream that begins. */
+  /** Creates an empty store for a new stream. */
   readonly newStore: () => PartitionStore;
   readonly newLog: (index: number, epoch: number) => PartitionLog;
   readonly memory: NodeMemory;
@@ -50,19 +53,20 @@ export interface ReceiverDeps {
 export interface ReceiverConfiguration {
   readonly epoch: number;
   readonly primary: GroupMember | undefined;
-  /** Of the learner's stream; 0: a backup. */
+  /** The join index of the learner's stream, or 0 for a replica. */
   readonly joinIndex: number;
 }
 
 /**
- * A backup is `following` from the start, and applies what is committed. A learner goes through
+ * A replica is `following` from the start, and applies committed entries. A learner goes through these phases:
  *
  *   waiting     for a primary
- *   promised    its opening Append is accepted: the stream may begin at any moment
- *   undecided   the stream has begun; nothing is applied before it is known what of its old segments it keeps
+ *   promised    its opening Append is accepted, so the stream may begin at any moment
+ *   undecided   the stream has begun; nothing is applied until it is known which old segments it keeps
  *   taking      segments and entries, until it is promoted and follows
  *
- * and from anywhere to `broken`: something is missing that will not be sent again, so that it has to join anew; or `short`: for want of memory.
+ * From any phase it may become `broken`, if it has missed something that will not be resent and must rejoin, or
+ * `short`, if it runs out of memory.
  */
 type ReceiverPhase = 'following' | 'waiting' | 'promised' | 'undecided' | 'taking' | 'broken' | 'short';
 
@@ -70,27 +74,27 @@ export class Receiver {
   private readonly deps: ReceiverDeps;
   private configuration: ReceiverConfiguration;
   private phase: ReceiverPhase;
-  /** Undefined: a learner whose stream has not begun. */
+  /** Undefined for a learner whose stream has not begun. */
   private current: PartitionState | undefined;
-  /** To the store of `current`. */
+  /** Applies entries to the store of `current`. */
   private applier: EntryApplier | undefined;
-  /** Listed at the beginning of the stream, neither taken in nor released yet. Empty at a backup. */
+  /** The segments listed at the start of the stream that are neither received nor released yet. Empty on a replica. */
   private readonly awaited = new Set<number>();
-  /** What the primary was answered to the list; undefined once it is known to have heard it. */
+  /** The reply to the primary's segment list; undefined once the primary is known to have received it. */
   private keptNumbers: readonly number[] | undefined;
-  /** The largest commit index that was told while nothing was applied. */
+  /** The highest commit index received while applying was suspended. */
   private reportedCommit = 0;
   private readonly grant: MemoryGrant;
-  /** How far the primary's last Append in this configuration has matched; -1: none has. */
+  /** The index up to which the primary's last Append in this configuration matched, or -1 if none has. */
   private matched = -1;
-  /** What the journal had when that Append was last acknowledged as a whole; -1: it has not been. */
+  /** The index flushed to the journal when that Append was last fully acknowledged, or -1 if it has not been. */
   private reportedFlushed = -1;
-  /** Memory that it has asked for, and had no answer yet. */
+  /** The memory that the primary has requested and not yet had a reply for. */
   private askedBytes = 0;
-  /** The answer that would make this learner complete, while its disk lacks what it has. */
+  /** The reply that would make this learner complete, withheld until its data is on disk. */
   private withheld: { readonly to: NodeId; readonly answer: TransferTaken } | undefined;
 
-  /** @param state of a backup. A learner begins with none. */
+  /** @param state The state of a replica. A learner starts without one. */
   constructor(deps: ReceiverDeps, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
     assert(
       (state === undefined) === configuration.joinIndex > 0,
@@ -103,7 +107,10 @@ export class Receiver {
     this.grant = new MemoryGrant(deps.memory);
   }
 
-  /** Memory that may still be needed: for entries that the primary may send without asking, and to apply those that are here. */
+  /**
+   * The memory that may still be needed for entries that the primary may send without asking, and to apply those
+   * already received.
+   */
   get promisedBytes(): number {
     const { current } = this;
     if (current === undefined || !this.deps.memory.isLimited) return 0;
@@ -114,22 +121,22 @@ export class Receiver {
     return this.current;
   }
 
-  /** It has all up to the end of its log: a backup, or a learner that may have been declared. */
+  /** Whether it has all data up to the end of its log, as a replica does, or a learner that may have been declared. */
   get isComplete(): boolean {
     return this.current !== undefined && this.awaited.size === 0;
   }
 
-  /** Its state changes by its log alone. */
+  /** Whether its state changes only through its log. */
   get isSettled(): boolean {
     return this.isComplete && (this.phase === 'following' || this.phase === 'taking');
   }
 
-  /** A learner that lacks something which will not be sent again: it has to join anew. */
+  /** Whether it is a learner that has missed something that will not be resent, and so must rejoin. */
   get isBroken(): boolean {
     return this.phase === 'broken' || this.phase === 'short';
   }
 
-  /** It is broken because there is no room here for what is to come. */
+  /** Whether it is broken because the remaining data does not fit in memory. */
   get lacksMemory(): boolean {
     return this.phase === 'short';
   }
@@ -155,7 +162,7 @@ export class Receiver {
     this.configuration = configuration;
   }
 
-  /** The connection from `peer` is another one: what it sent over the last may be lost. */
+  /** Called when the connection from `peer` is replaced. Anything sent on the previous one may be lost. */
   onIncoming(peer: GroupMember): void {
     const { primary } = this.configuration;
     const isMine = primary !== undefined && sameMember(primary, peer);
@@ -202,7 +209,7 @@ export class Receiver {
     if (log.vouchedIndex >= matched) this.acknowledge(from, matched);
   }
 
-  /** The journal has more of the log, or of the group, or is not waited for any more. */
+  /** Called when the journal has flushed more of the log or the group, or is no longer waited for. */
   onFlushed(): void {
     const { current, withheld, matched } = this;
     const { primary } = this.configuration;
@@ -260,7 +267,10 @@ export class Receiver {
     if (!this.isBroken) this.phase = why;
   }
 
-  /** Applies exactly to the cut of a frame, then takes its segment in, which needs room for `bytes`. */
+  /**
+   * Applies the log exactly up to the frame's cut, then installs the frame's segment, which needs `bytes` of free
+   * memory.
+   */
   private takeIn(
     from: GroupMember,
     joinIndex: number,
@@ -282,7 +292,7 @@ export class Receiver {
     this.deps.port.send(from.nodeId, this.taken({ joinIndex, number, index: 0 }));
   }
 
-  /** While nothing is applied the log here grows: not without bound. */
+  /** Bounds the growth of the log while applying is suspended. */
   private hold({ log }: PartitionState, commitIndex: number): void {
     this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
     if (log.bytes > LIMITS.maxUndecidedLogBytes) this.deps.kept.giveUp();
@@ -320,7 +330,7 @@ export class Receiver {
     return { type: 'transfer-taken', ...this.deps.name, ...taken, digest };
   }
 
-  /** Over all sealed segments that are in: with many of them more work than to take one in. */
+  /** Computes the digest over all sealed segments received. With many segments, that costs more than installing one. */
   private digest(): number {
     const { folds } = this.deps;
     return digestOfListings(folds?.listings() ?? this.current?.store.sealedListings() ?? []);
@@ -361,7 +371,7 @@ export class Receiver {
     });
   }
 
-  /** Of this node's memory, as the primary is to hear of it. */
+  /** This node's memory pressure, as reported to the primary. */
   private get pressure(): Pressure {
     const { folds, memory } = this.deps;
     const coldestAt = this.current?.store.table.coldest?.rank ?? Infinity;
@@ -369,18 +379,23 @@ export class Receiver {
   }
 }
 
-/** Whether a frame cut at `index` can be taken in now: everything before it is here, nothing behind it is applied. */
+/**
+ * Returns whether a frame cut at `index` can be installed now: all entries up to it have arrived, and none after it is
+ * applied.
+ */
 function isInOrder(state: PartitionState | undefined, index: number): state is PartitionState {
   return state !== undefined && state.appliedIndex <= index && index <= state.log.lastIndex;
 }
 
-/** Whether the entry before those of `append` is here. What has been applied is the same everywhere. */
+/**
+ * Returns whether the log has the entry that precedes those of `append`. Applied entries are identical on all members.
+ */
 function isMatched({ log, appliedIndex }: PartitionState, { prevIndex, prevEpoch }: Append): boolean {
   if (prevIndex <= appliedIndex) return true;
   return prevIndex <= log.lastIndex && log.epochAt(prevIndex) === prevEpoch;
 }
 
-/** Takes what is new, and drops an uncommitted suffix that differs. */
+/** Appends the new entries, dropping a conflicting uncommitted suffix. */
 function takeEntries(log: PartitionLog, { entries }: Append, appliedIndex: number): void {
   if (entries[0]?.index === log.lastIndex + 1) return log.appendCopies(entries);
   for (const [i, entry] of entries.entries()) {
@@ -395,14 +410,15 @@ function takeEntries(log: PartitionLog, { entries }: Append, appliedIndex: numbe
 }
 
 /**
- * What a member of a partition has granted its primary: entries of so much cost may come without another word (entry-codec.ts).
- * A grant is a place on the scale of the log's costs, told from an index that was acknowledged. It is never taken back while its
- * epoch lasts: the primary may be using it at this very moment. In a new epoch, another primary may send again what the last one
- * was granted and did not get everywhere; so a grant outlives its epoch until it is renewed, and may become smaller then.
+ * The memory that a partition's member has granted to its primary, which may send entries of that cost without asking
+ * (entry-codec.ts). A grant is a point on the log's cumulative cost scale, reported relative to an acknowledged index.
+ * It is never revoked during its epoch, because the primary may be using it at that moment. In a new epoch, another
+ * primary may resend entries that the previous one was granted memory for but did not deliver to every member. A grant
+ * therefore outlives its epoch until it is renewed, and may shrink only then.
  */
 class MemoryGrant {
   private readonly memory: NodeMemory;
-  /** Entries may come up to here. */
+  /** The cumulative log cost up to which entries may be sent. */
   private limit = 0;
   private mayShrink = true;
 
@@ -410,7 +426,7 @@ class MemoryGrant {
     this.memory = memory;
   }
 
-  /** What may still come. */
+  /** Returns the unused part of the grant. */
   outstanding(log: PartitionLog): number {
     return Math.max(0, this.limit - log.costAt(log.lastIndex));
   }
@@ -420,8 +436,8 @@ class MemoryGrant {
   }
 
   /**
-   * Renews the grant and tells it: what entries behind `index` may cost.
-   * @param askedBytes that the primary needs at once, if that is more than what it is granted usually.
+   * Renews the grant and returns what the entries after `index` may cost.
+   * @param askedBytes The amount that the primary needs in one piece, if that exceeds its usual grant.
    */
   renew(log: PartitionLog, index: number, askedBytes: number): number {
     if (!this.memory.isLimited) return Number.MAX_SAFE_INTEGER;

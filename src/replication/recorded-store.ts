@@ -1,6 +1,6 @@
 /**
- * A partition as its primary changes it: the segment store that decides, and behind it the recorder that writes down what it did.
- * What is not committed can be taken back.
+ * A partition as its primary modifies it: the segment store that executes requests, and behind it the recorder that
+ * logs the changes. Uncommitted changes can be rolled back.
  */
 import { assert } from '../base/assert.js';
 import type { BufferPool } from '../base/buffer-pool.js';
@@ -34,7 +34,10 @@ export class RecordedStore {
   private readonly state: PartitionState;
   readonly recorder: EntryRecorder;
 
-  /** @param state applied up to the end of its log. @param options as SegmentStore has them; maxKeyBytes for layouts of small segments */
+  /**
+   * @param state It must be applied to the end of its log.
+   * @param options As for SegmentStore. maxKeyBytes is for layouts with small segments.
+   */
   constructor(
     state: PartitionState,
     { maxKeyBytes = LIMITS.maxKeyBytes, packer = new ValuePacker() }: RecordedStoreOptions = {},
@@ -54,14 +57,14 @@ export class RecordedStore {
     });
   }
 
-  /** What a new primary would go on from behind the newest entry. */
+  /** Returns the header from which a new primary would continue after the newest entry. */
   header(): EntryHeader {
     return headerOf(this.segments);
   }
 
   /**
-   * What `work` does becomes one entry, which members have whole or not at all. Cleaning, which would make it large, is left to the change
-   * after it.
+   * Records the changes of `work` as one entry, which members receive atomically. Cleaning, which would make the entry
+   * large, is deferred to the next change.
    */
   inOneStep<Result>(work: () => Result): Result {
     this.recorder.isWhole = true;
@@ -74,7 +77,10 @@ export class RecordedStore {
     }
   }
 
-  /** Undoes all entries behind the commit index, the newest first, which have to have everything that was done. The segment store is not to be used any more. */
+  /**
+   * Rolls back all entries after the commit index, newest first. All changes must already be in entries. The segment
+   * store must not be used afterwards.
+   */
   takeBack(): void {
     const { log, store, appliedIndex } = this.state;
     for (let index = log.lastIndex; index > appliedIndex; index--) undoEntry(store, log.get(index).bytes);
@@ -85,20 +91,21 @@ assert(LIMITS.maxEntryBytes >= 2 * STANDARD_LAYOUT.largestBytes, 'a whole segmen
 
 const NO_PIECES: readonly Uint8Array[] = [];
 const NO_NUMBERS: readonly number[] = [];
-/** Four varints. */
+/** The maximum size of the four mandatory varints of a header. */
 const MOST_HEADER_BYTES = 32;
-/** Of a record in a `lose`: tag, location, and a size of 0. */
+/** The size of a record in a `lose`: its tag, its location, and a size of 0. */
 const LOST_RECORD_BYTES = 9;
 
 /**
- * Stands between a primary's decisions and its store (`SegmentStoreOptions.intercept`): carries every location command out at once
- * and writes it down, for the log entry that the other members will apply.
+ * Sits between a primary's request execution and its store (`SegmentStoreOptions.intercept`). It applies every location
+ * command immediately, and records it for the log entry that the other members will apply.
  *
- * Changes share an entry until somebody takes it. No two of them give a value to one key in it, since a value's version is the index of its
- * entry; but those of one step may, which nobody sees in between.
+ * Changes share an entry until a caller takes it. No two of them write the same key in one entry, since a value's
+ * version is the index of its entry. The changes of one atomic step may, because the intermediate values are never
+ * visible.
  *
- * A release begins here only: the number comes free when every member has applied it (I9, `PartitionStore.finishRelease`).
- * A segment is sealed into the stripe of its own number.
+ * A release only begins here: the number becomes free when every member has applied it (I9,
+ * `PartitionStore.finishRelease`). A segment is sealed into the stripe with its own number.
  */
 export class EntryRecorder implements LocationCommands {
   private readonly store: PartitionStore;
@@ -110,16 +117,20 @@ export class EntryRecorder implements LocationCommands {
   private pieces: Uint8Array[] = [];
   private changedTags: number[] = [];
   private releasedNumbers: number[] = [];
-  /** What members may need for the commands so far, beside their bytes (entry-codec.ts). */
+  /** The memory that members may need for the commands so far, in addition to their bytes (entry-codec.ts). */
   private openCost = 0;
-  /** No cut at all: what is done has to be one entry. */
+  /** Whether splitting is forbidden, because the current changes must form one entry. */
   isWhole = false;
-  /** No cut between the opening of a segment and its first record: an empty one would stay behind if the rest were lost. */
+  /**
+   * Prevents a cut between the opening of a segment and its first record, which would leave an empty segment if the
+   * rest were lost.
+   */
   private justOpened = false;
 
   /**
-   * @param headerNow the counters of the store that decides; asked for at each cut, so that each entry's are exact.
-   * @param maxBytes for tests.
+   * @param headerNow Returns the counters of the executing store. It is called each time an entry is closed, so that
+   *   every entry's counters are exact.
+   * @param maxBytes Overrides the entry size limit, for tests.
    */
   constructor(
     store: PartitionStore,
@@ -133,23 +144,23 @@ export class EntryRecorder implements LocationCommands {
     this.maxBytes = maxBytes;
   }
 
-  /** Bytes of the commands that are in no entry yet. */
+  /** The bytes of the commands that are not yet in an entry. */
   get openBytes(): number {
     return this.writer.length;
   }
 
-  /** What these may cost a member, as `costOfEntry` will tell of their entry. */
+  /** The memory that the open commands may cost a member, as `costOfEntry` will compute for their entry. */
   get costBytes(): number {
     const bytes = this.writer.length;
     return bytes === 0 ? 0 : bytes + MOST_HEADER_BYTES + LOG_ENTRY_BYTES + this.openCost;
   }
 
-  /** Entries that were full, or have been cut off, since the last `takePieces`. */
+  /** The number of entries closed, by filling up or by `cut`, since the last `takePieces`. */
   get pieceCount(): number {
     return this.pieces.length;
   }
 
-  /** These entries' bytes, which are the caller's. */
+  /** Takes the bytes of the closed entries, which the caller then owns. */
   takePieces(): readonly Uint8Array[] {
     if (this.pieces.length === 0) return NO_PIECES;
     const { pieces } = this;
@@ -158,8 +169,8 @@ export class EntryRecorder implements LocationCommands {
   }
 
   /**
-   * Tags of the keys whose values have changed since the last call, some perhaps several times. A moved record has the value that it had. The
-   * caller's.
+   * Takes the tags of the keys whose values have changed since the last call, possibly with duplicates. Moving a record
+   * does not change its value. The caller owns the array.
    */
   takeTags(): readonly number[] {
     if (this.changedTags.length === 0) return NO_NUMBERS;
@@ -168,7 +179,7 @@ export class EntryRecorder implements LocationCommands {
     return tags;
   }
 
-  /** Numbers of the segments whose release has begun since the last call. The caller's. */
+  /** Takes the numbers of the segments whose release has begun since the last call. The caller owns the array. */
   takeReleased(): readonly number[] {
     if (this.releasedNumbers.length === 0) return NO_NUMBERS;
     const numbers = this.releasedNumbers;
@@ -176,20 +187,23 @@ export class EntryRecorder implements LocationCommands {
     return numbers;
   }
 
-  /** All that has been done since the last call, as the bytes of one entry, or of several where there is much. The caller's. */
+  /**
+   * Takes all changes since the last call as the bytes of one entry, or of several if there are many. The caller owns
+   * them.
+   */
   takeEntry(): readonly Uint8Array[] {
     this.cut();
     return this.takePieces();
   }
 
-  /** What comes next is in another entry. */
+  /** Closes the current entry, so that later commands go into a new one. */
   cut(): void {
     if (this.writer.length === 0) return;
     this.pieces.push(this.writer.finish(this.headerNow()));
     this.openCost = 0;
   }
 
-  /** Members get all of it or nothing, as of a transaction. */
+  /** Records the changes of `work` in one entry, so that members get them atomically, like a transaction. */
   together(bytes: number, work: () => void): void {
     if (this.isWhole) return work();
     this.makeSpace(bytes);
@@ -264,7 +278,10 @@ export class EntryRecorder implements LocationCommands {
     for (let i = 0; i < records.count; i++) this.changedTags.push(records.tag(i));
   }
 
-  /** Of the value that ends with these records: the first is its own, or a fragment that goes before it. */
+  /**
+   * Returns the key tag of the value that is removed with these records. The first record is the value's own, or a
+   * fragment that is removed ahead of it.
+   */
   private keyTagOf(records: RecordRefs): number {
     const { record } = this;
     this.store.readAt(records.location(0), record);
@@ -277,7 +294,7 @@ export class EntryRecorder implements LocationCommands {
     return this.store.table.get(segmentOf(location)).bytes.subarray(at, at + sizeBytes);
   }
 
-  /** Called before each command: the header of a cut is that of the commands before it. */
+  /** Called before each command, because the header of a cut reflects the commands before it. */
   private makeSpace(recordBytes: number): void {
     const mayCut = this.writer.length > 0 && !this.justOpened && !this.isWhole;
     if (mayCut && this.writer.length + recordBytes > this.maxBytes) this.cut();
@@ -292,12 +309,12 @@ interface Ref {
 }
 
 /**
- * Takes an entry back: the store is, to the byte, what it was before. For an acting primary that becomes a backup, which has carried
- * out what was never committed; entries are taken back in reverse order.
+ * Rolls back an entry, restoring the store byte for byte. It is used when an acting primary becomes a replica after
+ * applying entries that were never committed. Entries must be rolled back in reverse order.
  *
- * Nothing that an uncommitted entry has sealed is folded, nothing that it has released is freed; so all bytes that are needed
- * are here, or in the entry.
- * @throws MalformedBytes, before anything has changed
+ * A segment sealed by an uncommitted entry is not folded, and one released by it is not freed, so all needed bytes are
+ * in the store or in the entry.
+ * @throws MalformedBytes before anything has changed.
  */
 export function undoEntry(store: PartitionStore, bytes: Uint8Array): void {
   const inverses: (() => void)[] = [];
@@ -306,7 +323,7 @@ export function undoEntry(store: PartitionStore, bytes: Uint8Array): void {
   store.nothingDueBeforeMs = 0;
 }
 
-/** Lists for each command what takes it back. */
+/** Collects the inverse of each command. */
 class Inverter implements EntryVisitor {
   private readonly store: PartitionStore;
   private readonly inverses: (() => void)[];
@@ -372,7 +389,7 @@ class Inverter implements EntryVisitor {
     });
   }
 
-  /** The record at `to`, the last of its segment, was never written. */
+  /** Undoes the write of the record at `to`, which is the last of its segment. */
   private takeBack(to: Location, sizeBytes: number): void {
     const { table } = this.store;
     table.setDead(to, sizeBytes);
@@ -386,7 +403,7 @@ class Inverter implements EntryVisitor {
     this.mayBeDue(location);
   }
 
-  /** When the record expires is not known here; a soonest expiry may be too early. */
+  /** The record's expiry is unknown here, but a segment's soonest expiry is allowed to be too early. */
   private mayBeDue(location: Location): void {
     this.store.table.get(segmentOf(location)).soonestExpiryMs = 0;
   }

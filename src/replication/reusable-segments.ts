@@ -1,10 +1,11 @@
 /**
- * What a learner still has of a partition from before it began to learn, so that it need not be sent again (I12): bytes, and nothing
- * else. Which segments there are, and which records in them are live, always comes from the primary.
+ * The data that a learner has retained of a partition from before its resync, so that it need not be sent again (I12).
+ * Only bytes are reused: the set of segments and their live records always come from the primary.
  *
- * A data holder has segments raw (SegmentCandidates), a parity holder has them folded (ReusableShards). Both know a segment by
- * number and checksum. Numbers are used again while a node is away, so a number alone says nothing; a sealed segment never
- * changes, so the same checksum means the same bytes, whoever sealed them and whether or not that was ever committed.
+ * A data holder has raw segments (SegmentCandidates), and a parity holder has folded ones (ReusableShards). Both
+ * identify a segment by number and checksum. Numbers are reused while a node is down, so a number alone means nothing.
+ * A sealed segment never changes, so the same checksum means the same bytes, regardless of which node sealed them and
+ * of whether that was ever committed.
  */
 import { hashBytes } from '../store/segments/byte-hash.js';
 import { PAGE_BYTES } from '../store/segments/layout.js';
@@ -16,16 +17,20 @@ import type { ParityShards } from './parity-shards.js';
 export interface ReusableSegments {
   readonly form: 'raw' | 'folded';
   /**
-   * A stream has begun, and these are sealed at its primary. `decide` is told once which of them are here: at once, or when the other
-   * partitions of the group have been heard. What is not among them is given up.
+   * Receives the primary's list of sealed segments at the start of a stream. `decide` is called once with those that
+   * are present locally, either immediately or when the lists of the group's other partitions have arrived. All other
+   * retained data is dropped.
    */
   onList(listed: readonly SegmentListing[], decide: (numbers: readonly number[]) => void): void;
   /**
-   * Waiting costs too much: decides at once, and keeps nothing. Or memory does, after the decision: gives up what can be without what has
-   * been taken in.
+   * Gives up retained data. Before the decision, when waiting is too costly, it decides immediately and keeps nothing.
+   * After the decision, when memory is short, it drops what it can without losing what has been installed.
    */
   giveUp(): void;
-  /** Takes a segment in that was decided to be here. False: it is not what it was taken for, and will not be named again. */
+  /**
+   * Installs a segment that was decided to be present. Returns false if it turns out not to match, in which case it is
+   * not offered again.
+   */
   restore(store: PartitionStore, message: TransferFacts): boolean;
 }
 
@@ -35,26 +40,27 @@ interface Heard {
 }
 
 /**
- * The parity shards that a parity holder has from before it left its group, or from an attempt to learn that has broken (I12). A shard
- * mixes all positions and can only be kept as a whole: while every segment that it records is still sealed at its primary. So
- * nothing is decided, and nothing applied, before all k lists of this attempt are here; then all other shards are given up.
+ * The parity shards that a parity holder has retained from before it left its group, or from an aborted resync (I12). A
+ * shard mixes all positions, so it can be kept only as a whole, and only if every segment that it records is still
+ * sealed on its primary. Nothing is therefore decided or applied until all k lists of this attempt have arrived. All
+ * other shards are then dropped.
  *
- * Owned by GroupRoles; each receiver has its partition's part of it.
+ * GroupRoles owns it, and each receiver gets a view for its partition.
  */
 export class ReusableShards {
   private readonly shards: ParityShards;
   private readonly k: number;
-  /** By position; of this attempt. */
+  /** The segment lists received in this attempt, by position. */
   private readonly heard = new Map<number, Heard>();
   private undecided = false;
 
-  /** @param k data positions of the group. */
+  /** @param k The number of data positions in the group. */
   constructor(shards: ParityShards, k: number) {
     this.shards = shards;
     this.k = k;
   }
 
-  /** Another attempt to learn begins. */
+  /** Starts a new resync attempt. */
   begin(): void {
     this.heard.clear();
     this.undecided = this.shards.count > 0;
@@ -87,8 +93,8 @@ export class ReusableShards {
   }
 
   /**
-   * Afterwards, nothing: what is kept and what has been taken in since, of any position, are mixed in the same shards, and each of them
-   * is needed for what is still to come.
+   * Does nothing once the decision has been made. By then the kept segments and those received since, of any position,
+   * are mixed in the same shards, and each is needed for the rest of the transfer.
    */
   private giveUp(): void {
     if (!this.undecided) return;
@@ -107,7 +113,7 @@ export interface KeptSegment {
   readonly number: number;
   readonly serial: number;
   readonly checksum: number;
-  /** Up to the segment's length. */
+  /** The bytes up to the segment's length. */
   readonly bytes: Uint8Array;
 }
 
@@ -117,26 +123,26 @@ interface Candidate extends KeptSegment {
 }
 
 /**
- * Sealed segments that a data holder has raw from before it left its group, or from an attempt to learn that has broken. Their memory
- * stays the pool's, where it is counted, and is held by pins. Owned by GroupRoles.
+ * The raw sealed segments that a data holder has retained from before it left its group, or from an aborted resync.
+ * Their memory is pinned in the pool, where it is accounted for. GroupRoles owns this object.
  *
- * Bytes that have lain here are read against their checksum before they are used. Serial and length, which come with the other
- * facts, have to agree as well: a number that was used again would have to get the same checksum by accident, in the same place
- * of the order of openings.
+ * Retained bytes are verified against their checksum before use. The serial and length, which arrive with the other
+ * facts, must match too. A reused number would thus need the same checksum by accident, at the same position in the
+ * order of segment openings.
  */
 export class SegmentCandidates implements ReusableSegments {
   readonly form = 'raw';
   private readonly candidates = new Map<number, Candidate>();
-  /** Turned out wrong when they were used. */
+  /** The segments that turned out to be wrong when they were used. */
   private readonly refused = new Set<number>();
   private bytesTotal = 0;
 
-  /** Memory that is held for them. */
+  /** The memory held for the retained segments. */
   get heldBytes(): number {
     return this.bytesTotal;
   }
 
-  /** Keeps what is sealed and raw in a store that is about to be given up. */
+  /** Retains the sealed raw segments of a store that is about to be discarded. */
   keep(store: PartitionStore): void {
     for (const segment of store.table.all()) {
       const { number, state, isRaw, serial, checksum, length, heldBytes } = segment;
@@ -148,7 +154,7 @@ export class SegmentCandidates implements ReusableSegments {
     }
   }
 
-  /** Keeps a copy of one that was read from a disk. */
+  /** Retains a copy of a segment that was read from disk. */
   add(segment: KeptSegment, pool: SlabPool): void {
     let heldBytes = PAGE_BYTES;
     while (heldBytes < segment.bytes.length) heldBytes *= 2;
@@ -161,12 +167,12 @@ export class SegmentCandidates implements ReusableSegments {
     this.bytesTotal += heldBytes;
   }
 
-  /** Borrowed. */
+  /** Returns all retained segments. They are borrowed. */
   all(): readonly KeptSegment[] {
     return [...this.candidates.values()];
   }
 
-  /** Borrowed. */
+  /** Returns a retained segment's checksum and bytes. The bytes are borrowed. */
   find(number: number): Pick<Candidate, 'checksum' | 'bytes'> | undefined {
     const candidate = this.candidates.get(number);
     return candidate && { checksum: candidate.checksum, bytes: candidate.bytes };
@@ -184,7 +190,10 @@ export class SegmentCandidates implements ReusableSegments {
     for (const number of [...this.candidates.keys()]) this.drop(number);
   }
 
-  /** As `giveUp`, and what turned out wrong is forgotten: what comes is of another lossGeneration. */
+  /**
+   * Like `giveUp`, but also forgets which segments were rejected, because future data belongs to another
+   * lossGeneration.
+   */
   clear(): void {
     this.giveUp();
     this.refused.clear();

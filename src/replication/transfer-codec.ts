@@ -1,4 +1,7 @@
-/** The messages that carry segments to a learner, as bytes, and fields that others have as well: part of message-codec.ts. Readers throw MalformedBytes. */
+/**
+ * Encodes the messages that carry segments to a learner, and the fields that they share with other messages. It is a
+ * part of message-codec.ts. Readers throw MalformedBytes.
+ */
 import { assert } from '../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import type { ByteWriter } from '../base/byte-writer.js';
@@ -10,11 +13,11 @@ import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../store/segments/lay
 import type { SegmentFacts, SegmentImage } from '../store/segments/segment-table.js';
 import type { SegmentListing, TransferBegin, TransferFacts, TransferKept, TransferSegment } from './messages.js';
 
-/** Bytes that are computed on lie at multiples of this, so that they can be hashed and folded where they are. */
+/** The alignment of bytes that are computed on, so that they can be hashed and folded in place. */
 const BLOCK_UNIT_BYTES = 8;
-/** Padding and length of a block. */
+/** The size of a block's padding and length. */
 export const BLOCK_BYTES = 2 * BLOCK_UNIT_BYTES;
-/** The largest segment, and so the largest shard. */
+/** The size of the largest segment, and so of the largest shard. */
 const MAX_BLOCK_BYTES = STANDARD_LAYOUT.largestBytes;
 
 assert(MAX_BLOCK_BYTES <= LIMITS.maxShardBytes, 'a segment is a shard');
@@ -32,7 +35,7 @@ export function readPartition(reader: ByteReader): PartitionName {
   return { group, position: readBelow(reader, LIMITS.maxDataPositions, 'data position') };
 }
 
-/** An integer in 0..bound-1. */
+/** Reads an integer in 0..bound-1. */
 export function readBelow(reader: ByteReader, bound: number, what: string): number {
   const value = reader.varint();
   if (value >= bound) throw new MalformedBytes(`${what} ${value} is not below ${bound}`);
@@ -45,21 +48,21 @@ function readSegmentNumber(reader: ByteReader): number {
   return number;
 }
 
-/** A checksum is a safe integer, of either sign. */
+/** Reads a checksum, which is a safe integer of either sign. */
 export function readChecksum(reader: ByteReader): number {
   const value = reader.float64();
   if (!Number.isSafeInteger(value)) throw new MalformedBytes('checksum is not a whole number');
   return value;
 }
 
-/** @param at from 0 */
+/** @param at The entry's offset after `prevIndex`, counted from 0. */
 export function readIndexAfter(prevIndex: number, at: number): number {
   const index = prevIndex + at + 1;
   if (!Number.isSafeInteger(index)) throw new MalformedBytes(`index ${index} is too large`);
   return index;
 }
 
-/** A count, then as many items, each of which takes a byte at least. */
+/** Reads a count followed by that many items, each of which takes at least one byte. */
 export function readList<T>(reader: ByteReader, readItem: (at: number) => T, most = Infinity): T[] {
   const count = reader.varint();
   if (count > reader.remaining) throw new MalformedBytes(`list of ${count} in ${reader.remaining} bytes`);
@@ -69,12 +72,15 @@ export function readList<T>(reader: ByteReader, readItem: (at: number) => T, mos
   return items;
 }
 
-/** Bytes that are computed on. Copies them. */
+/** Writes an aligned copy of bytes that will be computed on. */
 export function writeBlock(writer: ByteWriter, bytes: Uint8Array): void {
   writer.varint(bytes.length).align(BLOCK_UNIT_BYTES).raw(bytes);
 }
 
-/** A view, at a multiple of 8 from the reader's first byte; whole words, at most a segment. */
+/**
+ * Reads a block as a view, aligned to 8 bytes from the reader's start. It consists of whole words and is at most a
+ * segment long.
+ */
 export function readBlock(reader: ByteReader): Uint8Array {
   const length = readBelow(reader, MAX_BLOCK_BYTES + 1, 'bytes of a segment');
   if (length % 4 !== 0) throw new MalformedBytes(`a segment of ${length} bytes`);
@@ -82,7 +88,7 @@ export function readBlock(reader: ByteReader): Uint8Array {
   return reader.raw(length);
 }
 
-/** Numbers of an image, and the lengths before its parts. */
+/** The size of an image's numeric fields and length prefixes. */
 const FACTS_BYTES = 64;
 const IMAGE_BYTES = FACTS_BYTES + BLOCK_BYTES;
 const NUMBER_BYTES = 3;
@@ -221,7 +227,10 @@ function writeSegmentFacts(writer: ByteWriter, facts: SegmentFacts): void {
   writer.lengthAndBytes(facts.live).lengthAndBytes(facts.touched);
 }
 
-/** The parts agree with each other in size, so that a store can take them in without looking. */
+/**
+ * Reads a segment image and checks that the sizes of its parts agree, so that a store can install it without
+ * validation.
+ */
 function readImage(reader: ByteReader): SegmentImage {
   const facts = readSegmentFacts(reader);
   const bytes = readBlock(reader);
@@ -250,7 +259,7 @@ function checkSizes({ liveBytes, live, touched }: SegmentFacts, length: number):
   }
 }
 
-/** A bit a span, in whole words. */
+/** Returns the size of a bitmap with one bit per span, rounded up to whole words. */
 function bitBytes(lengthBytes: number): number {
   return Math.ceil(lengthBytes / (SPAN_BYTES * 32)) * 4;
 }
@@ -273,8 +282,8 @@ function readFragment(reader: ByteReader): HeadlessFragment {
 }
 
 /**
- * One number for a list of sealed segments: a learner shows with it that it holds what its primary has sent. Does not depend on the order of the list. 31
- * bits, never negative.
+ * Returns a digest of a list of sealed segments, with which a learner proves that it holds what its primary has sent.
+ * The digest is a non-negative 31-bit number and does not depend on the order of the list.
  */
 export function digestOfListings(listings: readonly SegmentListing[]): number {
   const sorted = [...listings].sort((a, b) => a.number - b.number);

@@ -1,43 +1,46 @@
 /**
- * How fast a node sends segments to learners, all groups together: buckets of tokens, a look at the link, and a window for each
- * learner. What clients wait for (Appends, degraded reads) goes over the same links and is not counted:
- * transfers take what is left of a link, and at most the rate that is allowed.
+ * Limits the rate at which a node sends segments to learners, across all groups. It uses token buckets, the link's
+ * backlog, and a window per learner. Client-critical traffic (Appends, degraded reads) uses the same links and is not
+ * counted: transfers take the spare capacity of a link, up to the configured rate.
  *
- * While the node serves, they keep to what it leaves them (`ForegroundRate`), with one exception: a stream to the data holder whose
- * partition is led in its place. Until that one is back, values that are written over have to be rebuilt first, which costs
- * clients more than the stream does.
+ * While the node is serving, transfers are limited to the rate that it can spare (`ForegroundRate`). The exception is a
+ * stream to a data holder whose partition has an acting primary. Until that holder is back, overwritten values must be
+ * rebuilt first, which costs clients more than the stream does.
  *
- * The streams of a learner share its window, and those that are asked first have it first: so its partitions are complete one after
- * the other, and the first can come in sync while the last are still sent. Each may have one segment under way whatever the others
- * have, or one whose commits wait for somebody would hold up all.
+ * A learner's streams share its window, and those polled first get it first. Its partitions therefore complete one
+ * after another, and the first can come in sync while the last are still being sent. Each stream may always have one
+ * segment in flight, since a stream whose commits are stalled would otherwise block all the others.
  *
- * Invariant: over any time t the bytes sent are at most rate * (t + BURST_MS) and one segment, since a segment may go out
- * while there is any token and leaves a debt.
+ * Invariant: over any time t, at most rate * (t + BURST_MS) bytes plus one segment are sent, since a segment may be
+ * sent while any token is left and then leaves a debt.
  */
 import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
 
-/** Nothing more is cut for a peer while so much waits for its socket. */
+/** No more segments are cut for a peer while this many bytes are queued for its socket. */
 const MAX_BACKLOG_BYTES = 1024 * 1024;
-/** What is cut in one turn, for all learners together: to read, frame and hand over a MiB takes a millisecond or two. */
+/**
+ * The bytes cut per event-loop iteration for all learners together. Reading, framing and queueing a MiB takes a
+ * millisecond or two.
+ */
 const TURN_BYTES = 1024 * 1024;
 
 export interface TransferPaceOptions {
-  /** Bytes a second; Infinity: as fast as the links take it. */
+  /** The maximum rate. Infinity means as fast as the links allow. */
   readonly bytesPerSecond: number;
-  /** What has been handed to the link to a peer and not been taken by its socket. */
+  /** Returns the bytes queued on the link to a peer that its socket has not accepted yet. */
   readonly backlogBytes: (to: NodeId) => number;
 }
 
-/** Of one stream: its part of the learner's window. */
+/** One stream's share of its learner's window. */
 export interface StreamFlow {
   /** Whether a segment may be cut now. */
   mayCut(nowMs: number): boolean;
-  /** A segment of `bytes` on the link has been cut. */
+  /** Records that a segment that takes `bytes` on the link has been cut. */
   onCut(bytes: number): void;
-  /** One that has gone out at `sentAtMs` is taken in. */
+  /** Records that the learner has installed a segment sent at `sentAtMs`. */
   onTaken(bytes: number, sentAtMs: number, nowMs: number): void;
-  /** The stream has ended; what was under way is nobody's business any more. May be called again. */
+  /** Releases the stream's in-flight bytes when it has finished or broken. Idempotent. */
   end(): void;
 }
 
@@ -45,10 +48,10 @@ export class TransferPace {
   private readonly options: TransferPaceOptions;
   private readonly windows = new Map<NodeId, TransferWindow>();
   private readonly foreground = new ForegroundRate();
-  /** What may be sent at most, and what is left while the node serves. */
+  /** `allowed` enforces the maximum rate, and `left` the capacity that remains while the node is serving. */
   private readonly allowed: TokenBucket;
   private readonly left = new TokenBucket(Infinity);
-  /** Cut in the turn that has this time. */
+  /** The bytes cut in the event-loop iteration with this timestamp. */
   private turn = { atMs: -Infinity, bytes: 0 };
 
   constructor(options: TransferPaceOptions = { bytesPerSecond: Infinity, backlogBytes: () => 0 }) {
@@ -56,13 +59,16 @@ export class TransferPace {
     this.allowed = new TokenBucket(options.bytesPerSecond);
   }
 
-  /** What the node has been busy with since it was told last. To be told every few milliseconds. */
+  /** Reports the node's load since the last call. Call it every few milliseconds. */
   onTick(load: Load, nowMs: number): void {
     this.foreground.onTick(load, nowMs);
     this.left.setRate(this.foreground.bytesPerSecond, nowMs);
   }
 
-  /** For a stream that begins to feed `to`. @param isHolder of the data position that the stream is about. */
+  /**
+   * Creates the flow for a new stream to `to`.
+   * @param isHolder Whether `to` is the holder of the stream's data position.
+   */
   flowTo(to: NodeId, isHolder = false): StreamFlow {
     const window = this.windows.get(to) ?? new TransferWindow();
     this.windows.set(to, window);
@@ -97,29 +103,29 @@ export class TransferPace {
   }
 }
 
-/** Tokens that an idle bucket holds, in time. */
+/** The capacity of an idle bucket, expressed as time at its rate. */
 const BURST_MS = 100;
 
-/** Bytes that may go out at a rate, which may change: a bucket of tokens that fills by itself and may be overdrawn by one who takes much. */
+/** A token bucket with an adjustable byte rate. It refills over time and may be overdrawn by one large take. */
 class TokenBucket {
   private rate: number;
   private tokens: number;
   private filledAtMs: number | undefined;
 
-  /** @param bytesPerSecond Infinity: no limit. */
+  /** @param bytesPerSecond The rate, or Infinity for no limit. */
   constructor(bytesPerSecond: number) {
     this.rate = bytesPerSecond;
     this.tokens = this.capacity;
   }
 
-  /** From now on. */
+  /** Changes the rate from now on. */
   setRate(bytesPerSecond: number, nowMs: number): void {
     this.fill(nowMs);
     this.rate = bytesPerSecond;
     this.tokens = bytesPerSecond === Infinity ? Infinity : Math.min(this.tokens, this.capacity);
   }
 
-  /** Whether there is any token: whoever takes more leaves a debt. */
+  /** Returns whether any token is available. A caller that takes more than there are leaves a debt. */
   hasAny(nowMs: number): boolean {
     this.fill(nowMs);
     return this.tokens > 0;
@@ -142,35 +148,39 @@ class TokenBucket {
   }
 }
 
-/** n - 1 nodes feed a learner at the same time: five nodes send 20 MiB a second at least. */
+/**
+ * The minimum rate per node. n - 1 nodes send to a learner concurrently, so a group of five nodes sends at least 20
+ * MiB/s.
+ */
 const LEAST_BYTES_PER_SECOND = 5 * 1024 * 1024;
 const MOST_BYTES_PER_SECOND = 1024 * 1024 * 1024;
-/** Judged so often. */
+/** The interval at which the rate is re-evaluated. */
 const PERIOD_MS = 100;
-/** Turns that come so late on the average have waited for others. */
+/** An average event-loop lag of this much indicates contention. */
 const LATE_MS = 2;
 const GROWTH = 1.25;
 
 export interface Load {
-  /** How much later than asked for the tick came. */
+  /** How late the tick fired. */
   readonly lateMs: number;
-  /** Whether anything was asked for since the last tick that somebody waits for. */
+  /** Whether latency-sensitive requests have arrived since the last tick. */
   readonly isServing: boolean;
 }
 
 /**
- * What a node leaves of itself to transfers while it serves. Requests of clients, and Appends that others wait for, share its thread, its
- * processors and its links with segments on their way to learners, and go first: as long as there are any, transfers keep to a
- * rate, which is halved when the node's turns come late and grows while they come in time. So it comes to what is idle, whatever it is
- * that runs short. It never falls below LEAST, or a busy cluster would stay without redundancy; with nobody to serve there is no limit.
+ * Adapts the rate that a serving node can spare for transfers. Client requests, and the Appends that others wait for,
+ * share the node's thread, CPU and links with segments sent to learners, and take priority. While there are any,
+ * transfers are limited to a rate that is halved when the event loop lags and grows while it does not. The rate thus
+ * converges on the idle capacity, whichever resource is scarce. It never falls below LEAST_BYTES_PER_SECOND, or a busy
+ * cluster would stay without redundancy. With no requests to serve there is no limit.
  *
- * Pure: the shell measures, and says at every tick what it has seen since the last.
+ * It is pure: the shell measures, and reports on every tick what it has seen since the last.
  */
 export class ForegroundRate {
   private rate = Infinity;
   private period = { sinceMs: -Infinity, ticks: 0, lateMs: 0, isServing: false };
 
-  /** Infinity: nobody has to be left anything. */
+  /** The current rate, or Infinity if there is no foreground load. */
   get bytesPerSecond(): number {
     return this.rate;
   }
@@ -193,26 +203,33 @@ export class ForegroundRate {
   }
 }
 
-/** At least: so that one of the largest segments can be under way. */
+/** The minimum window, which lets one segment of the largest size be in flight. */
 const SMALLEST_BYTES = 256 * 1024;
 const FIRST_BYTES = 512 * 1024;
-/** Taken in so soon, there might be more under way. */
+/** If a segment is installed within this time, the window may grow. */
 const SOON_MS = 150;
-/** A fifth of the time after which a link with an unacknowledged Append counts as broken. */
+/**
+ * The latency above which the window shrinks. It is a fifth of the time after which a link with an unacknowledged
+ * Append counts as broken.
+ */
 const SLOW_WAY_MS = 300;
-/** What is taken in even later says more about one pause than about the way. */
+/**
+ * The largest factor by which the window shrinks in one step. A longer delay says more about a single pause than about
+ * the path.
+ */
 const MOST_AT_ONCE = 2;
 
 /**
- * How many bytes of segments one node may have under way to one learner, all partitions that it feeds it with together. Appends wait
- * behind them on the link and at the learner, and a learner that does not acknowledge Appends in time is given up: so a segment should
- * be taken in soon after it has gone out. The window grows by what is taken in while that is so (it doubles in a round trip),
- * and shrinks in proportion when one is late, once a round trip: the segments that are under way together are all late for one reason.
+ * Limits the segment bytes that one node has in flight to one learner, across all partitions. Appends queue behind
+ * segments on the link and at the learner, and a learner that does not acknowledge Appends in time is dropped, so a
+ * segment should be installed soon after it is sent. While that holds, the window grows by the bytes installed, which
+ * doubles it per round trip. When a segment is late, the window shrinks proportionally, at most once per round trip,
+ * because segments in flight together are all late for the same reason.
  */
 export class TransferWindow {
   private windowBytes = FIRST_BYTES;
   private inProgress = 0;
-  /** What went out before has been judged by then. */
+  /** The time of the last shrink. Segments sent before it do not shrink the window again. */
   private shrunkAtMs = -Infinity;
 
   get bytes(): number {
@@ -227,7 +244,7 @@ export class TransferWindow {
     this.inProgress += bytes;
   }
 
-  /** A segment of `bytes` on the link, which went out at `sentAtMs`, is taken in. */
+  /** Records that the learner has installed a segment that took `bytes` on the link and was sent at `sentAtMs`. */
   onTaken(bytes: number, sentAtMs: number, nowMs: number): void {
     this.inProgress -= bytes;
     const tookMs = nowMs - sentAtMs;
@@ -238,7 +255,7 @@ export class TransferWindow {
     }
   }
 
-  /** So much will not be taken in any more: its stream has ended. */
+  /** Releases bytes that will never be installed because their stream has stopped. */
   onGivenUp(bytes: number): void {
     this.inProgress -= bytes;
   }

@@ -1,12 +1,13 @@
 /**
- * The primary's side of a learner's stream (docs/internals/replication.md, I12): first the list of sealed segments and the open ones, cut together; then,
- * when the learner has said which of them it has from before, one sealed segment after the other between the Appends: first
- * the facts of those that it has, then the others with their bytes. Lives once: when anything of it may be lost, the learner joins
- * again under another joinIndex and gets another stream, in which what it has taken in counts as what it has from before.
+ * The primary's side of a learner's stream (docs/internals/replication.md, I12). It first sends the list of sealed
+ * segments together with the open ones, cut at one index. Once the learner has reported which segments it retains, it
+ * sends one sealed segment after another between the Appends: first the facts of the retained ones, then the others
+ * with their bytes. A stream is never resumed. If any part may have been lost, the learner rejoins under a new
+ * joinIndex and gets a new stream, in which the segments that it has installed count as retained.
  *
- * A frame is cut from the newest state, at the last index, and held until that index is committed. It goes out behind all
- * entries up to its index and before any Append that tells a larger commit index; so the learner can apply its log exactly to
- * that index and then take the frame in.
+ * A frame is cut from the newest state, at the last index, and is held until that index is committed. It is sent after
+ * all entries up to its index and before any Append with a larger commit index. The learner can therefore apply its log
+ * exactly to that index and then install the frame.
  */
 import { LIMITS } from '../base/limits.js';
 import type { GroupMember, PartitionName } from '../cluster/map/cluster-map.js';
@@ -28,9 +29,12 @@ import type { StreamFlow } from './transfer-pace.js';
 
 export type TransferMessage = TransferBegin | TransferSegment | TransferFacts | TransferVerify;
 
-/** What the learner says goes over another connection, and may be lost while this one stands: it is asked again. */
+/**
+ * The delay after which a silent learner is probed. Its replies use another connection and may be lost while this one
+ * is intact.
+ */
 const PROBE_MS = 200;
-/** Segments that are asked to be rebuilt at a time, where their bytes are not here. */
+/** The number of segments without local bytes whose rebuild is requested at a time. */
 const REBUILDS_AHEAD = 8;
 
 interface Listed {
@@ -40,9 +44,9 @@ interface Listed {
 }
 
 interface Cut {
-  /** When it has gone out; undefined: it waits for its index to be committed. */
+  /** The send time, or undefined while the cut waits for its index to be committed. */
   sentAtMs: number | undefined;
-  /** Nearly. */
+  /** The approximate size on the link. */
   readonly linkBytes: number;
   readonly length: number;
   readonly isKept: boolean;
@@ -53,26 +57,32 @@ export class TransferStream {
   readonly joinIndex: number;
   private readonly name: PartitionName;
   private state: 'opening' | 'sending' | 'verifying' | 'complete' | 'broken' = 'opening';
-  /** Cut and not sent, ascending by index; at most maxTransferSegments + 1. */
+  /** The frames that are cut but not sent, in ascending index order; at most maxTransferSegments + 1. */
   private held: TransferMessage[] = [];
-  /** Sealed when the stream began, not cut yet. A number may be used again meanwhile, a serial not. */
+  /**
+   * The segments that were sealed when the stream began and are not cut yet. A number may be reused meanwhile, but a
+   * serial is not.
+   */
   private remaining: Listed[] = [];
-  /** What the learner has of them; undefined until it has said so, and nothing is cut before. */
+  /** The segments that the learner already has. Undefined until it has reported them; nothing is cut before then. */
   private kept: { readonly form: TransferKept['form']; readonly numbers: ReadonlySet<number> } | undefined;
-  /** Cut, and not known to be taken in by the learner; by number. Their bytes stay where they are until then. */
+  /** The segments that are cut but not yet confirmed by the learner, by number. Their bytes stay pinned until then. */
   private readonly untaken = new Map<number, Cut>();
   private readonly flow: StreamFlow;
   private totalBytes = 0;
   private doneBytes = 0;
   private keptBytes = 0;
-  /** Out, and not answered; nothing is cut meanwhile. The digest is what the answer has to be if everything has been sent. */
+  /**
+   * The outstanding completeness check, during which nothing is cut. The digest is the expected reply if everything has
+   * been sent.
+   */
   private question: { readonly index: number; readonly digest: number } | undefined;
-  /** No frame was cut at a larger index. */
+  /** The highest index at which a frame was cut. */
   private lastCut = 0;
-  /** When something last went out, or was heard. */
+  /** The last time that something was sent or received. */
   private activeAtMs = -Infinity;
 
-  /** @param flow which this stream ends when it breaks. */
+  /** @param flow The stream's flow, which it releases when it breaks. */
   constructor(name: PartitionName, joinIndex: number, flow: StreamFlow) {
     this.name = name;
     this.joinIndex = joinIndex;
@@ -83,17 +93,17 @@ export class TransferStream {
     return this.state === 'broken';
   }
 
-  /** Entries are sent from the cut of the beginning on. */
+  /** Whether the stream has begun. Entries are sent from the index of its start on. */
   get hasBegun(): boolean {
     return this.state !== 'opening' && this.state !== 'broken';
   }
 
-  /** Its beginning has gone out: Appends may follow. */
+  /** Whether the start of the stream has been sent, so that Appends may follow. */
   get isBegunAtLearner(): boolean {
     return this.hasBegun && this.held[0]?.type !== 'transfer-begin';
   }
 
-  /** Bytes of copies that are not sent: of open segments. Those of sealed ones are pinned where they are. */
+  /** The bytes of the unsent copies of open segments. Sealed segments are pinned in place instead. */
   get heldBytes(): number {
     let bytes = 0;
     for (const message of this.held) {
@@ -102,7 +112,10 @@ export class TransferStream {
     return bytes;
   }
 
-  /** The learner holds everything that was cut. What it lacks is in the log from `lastCutIndex` on at the most. */
+  /**
+   * Whether the learner holds everything that was cut. Anything that it still lacks is in the log, from `lastCutIndex`
+   * on at the earliest.
+   */
   get isComplete(): boolean {
     return this.state === 'complete';
   }
@@ -116,12 +129,12 @@ export class TransferStream {
     return { totalBytes, doneBytes, keptBytes };
   }
 
-  /** A learner may not be told a commit index above this before the next frame has gone out. */
+  /** The largest commit index that the learner may be sent before the next frame has gone out. */
   get commitLimit(): number {
     return this.held[0]?.index ?? Infinity;
   }
 
-  /** The connection is gone, or something was lost on it, or nobody needs the stream any more. */
+  /** Aborts the stream, because the connection is gone, something was lost on it, or the stream is no longer needed. */
   break(): void {
     this.state = 'broken';
     this.flow.end();
@@ -132,7 +145,7 @@ export class TransferStream {
     this.question = undefined;
   }
 
-  /** The learner has accepted the stream. Cuts its beginning from the newest state. */
+  /** Cuts the start of the stream from the newest state, once the learner has accepted the stream. */
   begin(store: PartitionStore, log: PartitionLog, epoch: number, header: EntryHeader): void {
     const sealed = store.sealedListings();
     this.remaining = sealed.map(({ number }) => {
@@ -157,9 +170,9 @@ export class TransferStream {
   }
 
   /**
-   * Cuts more segments as the learner's window allows, at the end a question. Returns the numbers of segments that come next, whose
-   * bytes are not here and have to be rebuilt first.
-   * @param rebuildsAhead whether there is memory for segments that are rebuilt before there is room for them in the window.
+   * Cuts more segments as the learner's window allows, and finally a verification request. Returns the numbers of the
+   * upcoming segments whose bytes are not local and must be rebuilt first.
+   * @param rebuildsAhead Whether there is memory to rebuild segments before the window has space for them.
    */
   cut(store: PartitionStore, lastIndex: number, rebuildsAhead: boolean, nowMs: number): readonly number[] {
     const isSilent = nowMs - this.activeAtMs >= PROBE_MS;
@@ -176,7 +189,10 @@ export class TransferStream {
     return missing;
   }
 
-  /** Frames that may go out now. @param next entries below it have been sent to the learner. */
+  /**
+   * Takes the frames that may be sent now.
+   * @param next The index below which all entries have been sent to the learner.
+   */
   takeReady(commitIndex: number, next: number, nowMs: number): readonly TransferMessage[] {
     const ready: TransferMessage[] = [];
     while (this.held[0] !== undefined && this.held[0].index <= commitIndex && this.isBehind(this.held[0], next)) {
@@ -187,7 +203,10 @@ export class TransferStream {
     return ready;
   }
 
-  /** The learner says what it has from before. It says so again until it has heard of a segment. */
+  /**
+   * Handles the learner's report of the segments that it retains. The learner repeats it until it has received a
+   * segment.
+   */
   onKept({ form, numbers }: TransferKept, nowMs: number): void {
     this.activeAtMs = nowMs;
     if (this.state !== 'sending' || this.kept !== undefined) return;
@@ -200,7 +219,7 @@ export class TransferStream {
     this.question = undefined;
   }
 
-  /** The learner has taken a segment in, or answers the question. */
+  /** Handles the learner's acknowledgement of a segment, or its reply to the verification request. */
   onTaken({ number, index, digest }: TransferTaken, nowMs: number): void {
     this.activeAtMs = nowMs;
     if (number > 0) return this.onTakenIn(number, nowMs);
@@ -243,7 +262,10 @@ export class TransferStream {
     }
   }
 
-  /** Undefined if it was released since the stream began, and perhaps its number used again: the log tells the learner. */
+  /**
+   * Returns undefined if the segment was released since the stream began, even if its number was reused. The learner
+   * finds that out from the log.
+   */
   private listedSegment(store: PartitionStore, { number, serial }: Listed): Segment | undefined {
     const segment = store.table.maybe(number);
     return segment?.state === 'sealed' && segment.serial === serial ? segment : undefined;
@@ -257,7 +279,7 @@ export class TransferStream {
       .map(({ number }) => number);
   }
 
-  /** @param keptAs how the learner has its bytes. */
+  /** @param keptAs The form in which the learner already has the segment's bytes. */
   private cutOne(
     store: PartitionStore,
     segment: Segment,
@@ -310,7 +332,7 @@ export class TransferStream {
     this.held.push(frame);
   }
 
-  /** The beginning needs no entries before it; everything else needs those up to its cut. */
+  /** The opening frame needs no preceding entries. Every other frame needs the entries up to its cut. */
   private isBehind(frame: TransferMessage, next: number): boolean {
     return frame.type === 'transfer-begin' || frame.index < next;
   }
@@ -320,15 +342,15 @@ export function openImages(store: PartitionStore): readonly SegmentImage[] {
   return [...store.table.all()].filter(({ state }) => state === 'open').map(copyOfSegment);
 }
 
-/** How far the streams of learners are: bytes of sealed segments, as their primaries have listed them. */
+/** The progress of a learner's stream, in bytes of the sealed segments that its primary listed. */
 interface StreamProgress {
-  /** Of all that were sealed when the stream began. */
+  /** The size of all segments that were sealed when the stream began. */
   readonly totalBytes: number;
-  /** Of those that the learner has by now, or that are gone since: kept <= done <= total. */
+  /** The size of the segments that the learner has by now or that have since been released: kept <= done <= total. */
   readonly doneBytes: number;
-  /** Of those that it had from before, and was not sent. */
+  /** The size of the segments that the learner already had and was not sent. */
   readonly keptBytes: number;
 }
 
-/** Of one learner, as the primary of one partition sees it. */
+/** The progress of one learner, as the primary of one partition sees it. */
 export interface LearnerProgress extends PartitionName, GroupMember, StreamProgress {}

@@ -1,7 +1,10 @@
-/** What is told of a cluster and its nodes: `dcache cluster status`, and whoever asks the Cluster service. */
+/**
+ * Defines the reports on a cluster and its nodes, as used by `dcache cluster status` and other callers of the Cluster
+ * service.
+ */
 import type { MapReport } from '../cluster/map/map-report.js';
 
-/** The numbers of one node; `up` false: it did not answer, and only ids and addresses are known. */
+/** The figures of one node. If `up` is false, the node did not respond and only its ids and addresses are known. */
 export interface NodeReport {
   readonly nodeId: string;
   readonly raftId: number;
@@ -10,9 +13,12 @@ export interface NodeReport {
   readonly clientAddress: string;
   readonly controlAddress: string;
   readonly httpAddress: string;
-  /** Where Redis clients connect; empty where they cannot. */
+  /** The address for Redis clients, or empty if the port is closed. */
   readonly redisAddress: string;
-  /** Undefined if the port is closed, if the node is down, or if it or the node that was asked runs an earlier release. */
+  /**
+   * The Sentinel port. Undefined if the port is closed, if the node is down, or if it or the queried node runs an
+   * earlier release.
+   */
   readonly sentinel?: { readonly address: string; readonly masterName: string } | undefined;
   readonly role: string;
   readonly term: number;
@@ -25,38 +31,49 @@ export interface NodeReport {
   readonly version: string;
   readonly clusterId: string;
   readonly mode: string;
-  /** Empty when the node serves. */
+  /** The reason why the node is not serving, or empty if it is. */
   readonly notServing: string;
   readonly clusterSize: number;
   readonly needed: number;
   readonly reachable: number;
-  /** The parts of `bytes`, by what they are held for. */
+  /** The breakdown of `bytes` by purpose. */
   readonly bytesFor: Readonly<Record<string, number>>;
-  /** Resident memory of the process, `bytes` included. Undefined if the node is down, or if it or the node that was asked runs an earlier release. */
+  /**
+   * The resident memory of the process, including `bytes`. Undefined if the node is down, or if it or the queried node
+   * runs an earlier release.
+   */
   readonly residentBytes?: number | undefined;
-  /** The cap of the node, what writes may still take, and in ecc mode what is held back from them; 0 without a cap. */
+  /**
+   * The node's memory limit, the memory still free for writes and, in ecc mode, the reserve that writes cannot use. All
+   * are 0 without a limit.
+   */
   readonly capBytes: number;
   readonly freeBytes: number;
   readonly reserveBytes: number;
-  /** Undefined in raft mode, and for a node that is not up. */
+  /** Undefined in raft mode, and for a node that is down. */
   readonly ecc: EccNodeReport | undefined;
-  /** Whether somebody starts the node again when it is asked to restart. */
+  /** Whether a supervisor starts the node again after a restart request. */
   readonly supervised: boolean;
-  /** Values that it has compressed since it was started: their length, what is stored of them, and how long that took. */
+  /**
+   * The totals for the values compressed since the node started: their raw size, their stored size and the time taken.
+   */
   readonly packedRawBytes: number;
   readonly packedStoredBytes: number;
   readonly packingMs: number;
-  /** How long it takes to answer the node that was asked for the cluster, lately; 0 of that one itself. */
+  /** The recent round-trip time from the queried node to this one, or 0 for the queried node itself. */
   readonly answerMs: number;
-  /** The quickest of those answers within the last minute; 0 unless it has been asked for so long. */
+  /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
   readonly leastAnswerMs: number;
-  /** Starts the node again, on its machine, in any folder: of one that is down what it has said last. Empty where nobody knows, and of a node of release 0.2.0. */
+  /**
+   * The command that restarts the node from any directory on its machine. For a node that is down, it is the last one
+   * reported. Empty if it is unknown, and for a node of release 0.2.0.
+   */
   readonly startCommand: string;
-  /** Snapshots that it sends to followers. */
+  /** The snapshots that the node is sending to followers. */
   readonly snapshots: readonly SnapshotReport[];
 }
 
-/** A snapshot on its way to a follower: done <= total. */
+/** A snapshot in transit to a follower. Invariant: done <= total. */
 export interface SnapshotReport {
   readonly nodeId: string;
   readonly totalBytes: number;
@@ -66,41 +83,49 @@ export interface SnapshotReport {
 
 export interface EccNodeReport {
   readonly incarnation: number;
-  /** Raft index up to which the node has applied the map. */
+  /** The Raft index up to which the node has applied the map. */
   readonly mapIndex: number;
-  /** 0: it has no lease. */
+  /** The time left on the node's lease, or 0 if it has none. */
   readonly leaseLeftMs: number;
-  /** Data and parity positions of a group that the node was started with. */
+  /** The numbers of data and parity positions per group with which the node was started. */
   readonly k: number;
   readonly m: number;
-  /** Groups that have lost more than the code can bear, as the leader has told the node last. */
+  /** The groups that have lost more nodes than the code tolerates, as the leader last reported to this node. */
   readonly lostGroups: readonly number[];
-  /** How far the learners are that this node feeds. */
+  /** The progress of the learners that this node is resyncing. */
   readonly transfers: readonly TransferReport[];
   readonly candidateBytes: number;
-  /** Its memory cap could not hold its part: how long it waits before it tries again, in ms; 0: it does not wait. */
+  /** If the node's share did not fit under its memory limit, the time in ms until it retries. Otherwise 0. */
   readonly refillPauseMs: number;
-  /** Places in groups that it has room for under its memory cap, those that it holds included; 0 from a node of release 0.1.0. */
+  /**
+   * The number of shard positions that fit under the node's memory limit, including those that it holds. 0 from a node
+   * of release 0.1.0.
+   */
   readonly mostPlaces: number;
-  /** What fails together with the node: that of `--zone`, or its machine; empty from a node of release 0.1.0. */
+  /** The node's failure domain: its `--zone`, or its machine. Empty from a node of release 0.1.0. */
   readonly zone: string;
-  /** Undefined from a node of a release before 0.3.0, which writes nothing. */
+  /** Undefined from a node of a release before 0.3.0, which persists nothing. */
   readonly persistence?: PersistenceReport | undefined;
 }
 
 export interface PersistenceReport {
-  /** `off`, `stop`, `everysec` or `always` */
+  /** The persistence mode: `off`, `stop`, `everysec` or `always`. */
   readonly persist: string;
-  /** On its disk: its memory cap or, without one, what it holds; more with a journal, 0 with `off`. */
+  /**
+   * The disk space needed: the node's memory limit or, without one, what it holds. It is more with a journal, and 0
+   * with `off`.
+   */
   readonly neededBytes: number;
   readonly freeBytes: number;
-  /** With `everysec` and `always`: groups that it is in sync in, and that are not on its disk yet. */
+  /**
+   * With `everysec` and `always`, the number of groups in which the node is in sync but that are not yet on its disk.
+   */
   readonly unsavedGroups: number;
-  /** Why it cannot write to its disk; empty while it can. */
+  /** The reason why the node cannot write to its disk, or empty if it can. */
   readonly failure: string;
 }
 
-/** Bytes of sealed segments of one partition, for one learner: kept <= done <= total. */
+/** The transfer of one partition's sealed segments to one learner, in bytes. Invariant: kept <= done <= total. */
 export interface TransferReport {
   readonly group: number;
   readonly position: number;
@@ -118,9 +143,12 @@ export interface ClusterReport {
   readonly needed: number;
   readonly up: number;
   readonly nodes: readonly NodeReport[];
-  /** Of the forms that the nodes write, and the members that keep it from rising; 0 from a node of release 0.1.0. */
+  /**
+   * The cluster version, which determines the formats that the nodes write, and the members that keep it from rising. 0
+   * from a node of release 0.1.0.
+   */
   readonly clusterVersion: number;
   readonly heldBackBy: readonly string[];
-  /** The newest that the nodes which are up have applied; undefined in raft mode. */
+  /** The newest map that any running node has applied, or undefined in raft mode. */
   readonly map: MapReport | undefined;
 }

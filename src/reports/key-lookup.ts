@@ -1,4 +1,4 @@
-/** Keys for whoever looks at the page of a node: one with its value, and those that begin alike. */
+/** Looks up keys for a node's web dashboard: one key with its value, or the keys with a prefix. */
 import type { RpcServer } from '../actors/rpc-server.js';
 import { presentLine, typedKey } from '../base/bytes.js';
 import { pageIn } from '../store/hashes/hash-answers.js';
@@ -8,24 +8,24 @@ import type { KvAnswer } from '../service/ask.js';
 
 export interface ShownKey {
   readonly key: string;
-  /** `none`: there is no such key. */
+  /** The key's type, or `none` if it does not exist. */
   readonly type: 'string' | 'hash' | 'none';
-  /** Of the value. */
+  /** The size of the value. */
   readonly bytes: number;
-  /** Null: it lives for ever. */
+  /** The remaining TTL, or null if the key does not expire. */
   readonly ttlMs: number | null;
-  /** Of a string: its beginning, as text, or as base64 that says so. */
+  /** For a string, its beginning as text or as base64 with a prefix that marks it. */
   readonly value: string;
-  /** Of a hash: some. */
+  /** For a hash, some of its fields. */
   readonly fields: readonly { readonly name: string; readonly value: string }[];
   readonly fieldCount: number;
-  /** Whether that is all of it. */
+  /** Whether the complete value is shown. */
   readonly isWhole: boolean;
 }
 
 export interface ShownKeys {
   readonly keys: readonly { readonly key: string; readonly type: 'string' | 'hash'; readonly ttlMs: number | null }[];
-  /** Where the next page begins; 0: this was the last one. */
+  /** The cursor of the next page, or 0 if this was the last. */
   readonly next: number;
 }
 
@@ -33,7 +33,7 @@ const TIMEOUT_MS = 5_000;
 const SHOWN_BYTES = 16 * 1024;
 const SHOWN_FIELDS = 100;
 const PAGE = 100;
-/** A page may be empty although more keys follow: so long it is looked for one that is not. */
+/** How long to keep scanning for a non-empty page, since a page may be empty although more keys follow. */
 const PATIENCE_MS = 1_000;
 
 export class KeyLookup {
@@ -43,7 +43,10 @@ export class KeyLookup {
     this.service = service;
   }
 
-  /** Rejects with a DcacheError. @param typed text, or what `presentLine` makes of a key that is none */
+  /**
+   * Looks up one key. Rejects with a DcacheError.
+   * @param typed The key as text or, for a binary key, as `presentLine` formats it.
+   */
   async find(authContext: AuthContext, typed: string): Promise<ShownKey> {
     const key = Buffer.from(typedKey(typed));
     const found = await this.ask(authContext, { type: 'inspect', key });
@@ -62,7 +65,10 @@ export class KeyLookup {
     return { ...nothing, type: 'string', bytes, ttlMs, value, isWhole: bytes <= SHOWN_BYTES };
   }
 
-  /** Those that he may know of. Rejects with a DcacheError. @param from 0 for the first page */
+  /**
+   * Lists the keys that the user may see. Rejects with a DcacheError.
+   * @param from The cursor, which is 0 for the first page.
+   */
   async list(authContext: AuthContext, prefix: string, from: number): Promise<ShownKeys> {
     const startedAtMs = performance.now();
     let next = from;
@@ -84,12 +90,12 @@ export class KeyLookup {
   }
 }
 
-/** Null: it has ended meanwhile. */
+/** Returns the value, or null if the key has disappeared in the meantime. */
 function valueOf(answer: KvAnswer): Uint8Array | null {
   return answer.type === 'get' ? answer.value : null;
 }
 
-/** Lines stay lines. A character that the end cuts through is left out. */
+/** Decodes the beginning of a value, preserving line breaks. A character split by the truncation is omitted. */
 function textOf(value: Uint8Array): string {
   const shown = value.subarray(0, SHOWN_BYTES);
   try {

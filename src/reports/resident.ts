@@ -1,4 +1,7 @@
-/** Resident memory in reports. Nodes of earlier releases do not report it, and an unknown figure is never counted as 0. Pure. */
+/**
+ * Handles resident memory in reports. Nodes of earlier releases do not report it, and an unknown figure is never
+ * counted as 0. Pure.
+ */
 import { presentBytes } from '../base/amounts.js';
 
 /** Returns null if there is no figure, or if any is unknown: a partial sum would look like a saving. */

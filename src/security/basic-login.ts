@@ -1,4 +1,4 @@
-/** A user and a password as HTTP has them, in the header `authorization` (RFC 7617). gRPC has headers, too. */
+/** This module handles HTTP Basic credentials in the `authorization` header (RFC 7617), which gRPC calls carry too. */
 import { DcacheError } from '../base/errors.js';
 import { DEFAULT_USER } from '../cluster/users/users.js';
 import { AuthContext, type Access, type Identity } from '../service/access.js';
@@ -6,11 +6,13 @@ import { AuthContext, type Access, type Identity } from '../service/access.js';
 export interface BasicCall {
   readonly authorization: string | undefined;
   readonly identity: Identity;
-  /** Address of the caller. */
+  /** The caller's address. */
   readonly from: string;
 }
 
-/** Throws, or rejects with, NOT_AUTHENTICATED. At once where no password came along. */
+/**
+ * Authenticates a call. The result is synchronous if no password was sent. Throws, or rejects with, NOT_AUTHENTICATED.
+ */
 export function authContextWith(
   access: Access,
   { authorization, identity, from }: BasicCall,
@@ -19,12 +21,12 @@ export function authContextWith(
   if (authorization === undefined) return authContext;
   const named = readBasic(authorization);
   if (named !== undefined) return authContext.logIn(named.name, named.password).then(() => authContext);
-  // While nobody is asked who he is, what he says does not matter.
+  // While no authentication is required, the header does not matter.
   if (access.isOpen) return authContext;
   throw new DcacheError('NOT_AUTHENTICATED', 'the authorization header is not Basic, with user:password in base64');
 }
 
-/** Undefined for another scheme. */
+/** Parses Basic credentials. Returns undefined for any other scheme. */
 function readBasic(authorization: string): { readonly name: string; readonly password: string } | undefined {
   const word = /^Basic +([A-Za-z0-9+/=_-]+)$/i.exec(authorization.trim())?.[1];
   if (word === undefined) return undefined;

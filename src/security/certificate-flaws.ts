@@ -1,4 +1,4 @@
-/** Why a certificate is refused, in words that go on after "the certificate of n2". */
+/** This module explains why a certificate is refused, in phrases that continue "the certificate of n2". */
 import { X509Certificate } from 'node:crypto';
 
 const UNKNOWN_AUTHORITY = 'is signed by an untrusted CA';
@@ -6,7 +6,7 @@ const ENDED = 'has expired';
 const NOT_BEGUN = 'is not valid yet; check the clocks';
 const WRONG_PURPOSE = 'has the wrong key usage: node certificates need both server and client authentication';
 
-/** By the names that OpenSSL has for it. */
+/** The explanations by OpenSSL error name. */
 const WORDS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: ENDED,
   CERT_NOT_YET_VALID: NOT_BEGUN,
@@ -18,16 +18,22 @@ const WORDS: Readonly<Record<string, string>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_AUTHORITY,
 };
 
-/** @param error of a TLS socket: at a server Node has the name there, at a client an error with it. */
+/**
+ * @param error The error of a TLS socket. Node gives the error name on a server, and an Error with that code on a
+ *   client.
+ */
 export function whyNotTrusted(error: unknown): string | undefined {
   const name: unknown = error instanceof Error ? Reflect.get(error, 'code') : error;
   return typeof name === 'string' ? WORDS[name] : undefined;
 }
 
-/** Whoever connects shows his certificate as a client. */
+/** The OID for client authentication. The connecting side presents its certificate as a client. */
 const FOR_CLIENTS = '1.3.6.1.5.5.7.3.2';
 
-/** What anybody would refuse it for that it is shown to by a client. @param pem the first certificate counts */
+/**
+ * Returns a flaw for which any server would refuse this certificate from a client.
+ * @param pem The certificates, of which the first is checked.
+ */
 export function flawOf(pem: string | Buffer, nowMs: number): string | undefined {
   const { validFrom, validTo, keyUsage } = new X509Certificate(pem);
   if (Date.parse(validTo) < nowMs) return ENDED;

@@ -1,13 +1,13 @@
 /**
- * A certificate with its key and the authority that others are checked against: PEM files, read again when they change. Until a new pair
- * is whole, the old one is used.
+ * This module loads a certificate, its key and the CA that peers are verified against. They are PEM files, which are
+ * reloaded when they change. The old pair stays in use until a new one is complete.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, unwatchFile, watchFile } from 'node:fs';
 import { DcacheError, reasonOf } from '../base/errors.js';
 import { errorFields, type Logger } from '../base/log.js';
 
-/** Paths. Without `ca`, nobody is asked for a certificate. */
+/** The paths of the files. Without `ca`, peers are not asked for a certificate. */
 export interface CertificateFiles {
   readonly cert: string;
   readonly key: string;
@@ -20,7 +20,9 @@ export interface CertificateBytes {
   readonly ca: Buffer | undefined;
 }
 
-/** A folder that is mounted into a container changes as a whole, and tells nobody. */
+/**
+ * The polling interval. A directory that is mounted into a container is replaced as a whole, without any notification.
+ */
 const LOOK_MS = 5_000;
 const DAY_MS = 86_400_000;
 
@@ -32,7 +34,7 @@ export class Certificates {
   private bytes: CertificateBytes;
   private endsAtMs: number;
 
-  /** Throws CONFIG_INVALID. */
+  /** Loads the files. Throws CONFIG_INVALID if they cannot be used. */
   constructor(files: CertificateFiles, logger: Logger) {
     this.files = files;
     this.logger = logger;
@@ -45,7 +47,7 @@ export class Certificates {
     return this.bytes;
   }
 
-  /** Until the first certificate of the chain or of the authorities ends; negative afterwards. */
+  /** Returns the days until the first certificate of the chain or the CAs expires; negative afterwards. */
   daysLeft(nowMs: number): number {
     return (this.endsAtMs - nowMs) / DAY_MS;
   }
@@ -64,7 +66,10 @@ export class Certificates {
     return ca === undefined ? [cert, key] : [cert, key, ca];
   }
 
-  /** Files that are being replaced may not belong together for a moment; the last one to change says that again. */
+  /**
+   * Reloads the files. While they are being replaced they may briefly not match; the last file to change triggers
+   * another reload.
+   */
   readAgain(): void {
     let bytes: CertificateBytes;
     try {
@@ -85,7 +90,7 @@ export class Certificates {
   }
 }
 
-/** Throws CONFIG_INVALID, which names the file and what is wrong with it. */
+/** Reads and validates the files. Throws CONFIG_INVALID with the file's name and its problem. */
 export function readCertificates({ cert, key, ca }: CertificateFiles): CertificateBytes {
   const bytes = { cert: read(cert), key: read(key), ca: ca === undefined ? undefined : read(ca) };
   const [own] = certificatesIn(bytes.cert, cert);
@@ -115,7 +120,10 @@ function read(path: string): Buffer {
 
 const PEM = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
 
-/** @param path for the message of CONFIG_INVALID, which it throws */
+/**
+ * Parses PEM certificates. Throws CONFIG_INVALID if there are none or one is unreadable.
+ * @param path The file name for the error message.
+ */
 export function certificatesIn(bytes: Buffer, path: string): readonly X509Certificate[] {
   const parts = bytes.toString('latin1').match(PEM) ?? [];
   if (parts.length === 0) throw new DcacheError('CONFIG_INVALID', `${path} has no certificate in PEM format`);

@@ -1,32 +1,32 @@
-/** What a client shows of itself, and asks of the nodes. */
+/** This module defines the credentials that a client presents, and how it verifies the nodes. */
 import type { ConnectionOptions } from 'node:tls';
 import { DcacheError } from '../base/errors.js';
 import { keyOfSecret } from './cluster-secret.js';
 import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
 
-/** PEM: the text or the bytes of a file, not its path. */
+/** The PEM text or bytes of a file, not its path. */
 export type Pem = string | Uint8Array;
 
 export interface TlsOptions {
-  /** Authority that has signed the certificates of the nodes; those that Node.js trusts if left out. */
+  /** The CA that signed the nodes' certificates. The default is the CAs that Node.js trusts. */
   readonly ca?: Pem | undefined;
-  /** The client's own certificate and its key. Its common name is the user. */
+  /** The client's certificate and key. The certificate's common name is the user. */
   readonly cert?: Pem | undefined;
   readonly key?: Pem | undefined;
-  /** The name that the certificates of the nodes have, where it is not the host of the endpoints. */
+  /** The name in the nodes' certificates, if it differs from the host of the endpoints. */
   readonly serverName?: string | undefined;
-  /** The secret by which nodes know one another, in the place of all this: whoever has it may do everything. */
+  /** The secret with which nodes authenticate each other. It replaces the options above and grants full access. */
   readonly clusterSecret?: string | undefined;
 }
 
 export interface ClientCredentials {
   readonly tls?: TlsOptions | boolean | undefined;
-  /** `default` if there is a password and no name. */
+  /** The user name. It is `default` if there is a password but no name. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
 }
 
-/** Throws CONFIG_INVALID. */
+/** Creates the dialer for a client's credentials. Throws CONFIG_INVALID if they cannot be used. */
 export function clientDialer({ tls, user, password }: ClientCredentials): Dialer {
   const safe = tls === undefined || tls === false ? PLAIN : new TlsDialer(tlsOptions(tls === true ? {} : tls));
   if (password === undefined) {
@@ -61,7 +61,7 @@ function tlsOptions({ ca, cert, key, serverName, clusterSecret }: TlsOptions): (
   return () => options;
 }
 
-/** As Node has it. */
+/** Converts the options to Node's TLS connection options. */
 export function pemOf({ ca, cert, key, serverName }: TlsOptions): ConnectionOptions {
   return {
     ...(ca === undefined ? {} : { ca: bytesOf(ca) }),

@@ -1,19 +1,24 @@
 /**
- * The secret that the nodes of a cluster share. TLS 1.3 proves with it that both ends know it, without sending it (a pre-shared key), and
- * encrypts. So nodes need no certificates.
+ * This module handles the secret that the nodes of a cluster share. TLS 1.3 uses it as a pre-shared key: it proves that
+ * both ends know the secret without sending it, and encrypts the connection. Nodes therefore need no certificates.
  */
 import { hkdfSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { DcacheError, reasonOf } from '../base/errors.js';
 
-/** Who listens in can try guesses on a handshake: the secret has to be beyond guessing. */
+/**
+ * The minimum length of the secret. An eavesdropper can test guesses against a handshake, so it must be unguessable.
+ */
 const MIN_CHARACTERS = 32;
 const KEY_BYTES = 32;
 
-/** How a node calls the key when it connects. */
+/** The PSK identity that a node sends when it connects. */
 export const SECRET_NAME = 'dcache-node';
 
-/** The key that follows from the file. White space around the secret is no part of it. Throws CONFIG_INVALID. */
+/**
+ * Returns the key derived from the secret in the file, ignoring surrounding white space. Throws CONFIG_INVALID if the
+ * file cannot be used.
+ */
 export function readClusterSecret(path: string): Buffer {
   let text: string;
   try {
@@ -25,7 +30,10 @@ export function readClusterSecret(path: string): Buffer {
   return keyOfSecret(text, path);
 }
 
-/** Throws CONFIG_INVALID for a secret that could be guessed. @param source named in the message */
+/**
+ * Derives the key from a secret. Throws CONFIG_INVALID if the secret is short enough to be guessed.
+ * @param source The origin of the secret, for the error message.
+ */
 export function keyOfSecret(text: string, source: string): Buffer {
   if (text.length < MIN_CHARACTERS) {
     const way = 'openssl rand -hex 32 generates one';

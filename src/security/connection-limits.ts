@@ -10,18 +10,23 @@ import { LIMITS } from '../base/limits.js';
 import type { ExcessConnection } from '../service/access.js';
 import type { PortGuard } from './port-guard.js';
 
-/** Descriptors of the runtime's threads, the listeners, the Raft log, the journal, images and snapshots. */
+/**
+ * The descriptors reserved for the runtime's threads, the listeners, the Raft log, the journal, images and snapshots.
+ */
 const OWN_FILES = 96;
 const LEAST_CONNECTIONS = 16;
 const PEER_SHARE = 1 / 16;
-/** The control port, the data port, outgoing connections, the reserve of the client ports, and handshakes at the HTTP port. */
+/**
+ * The number of pools sized like `peers`: the control port, the data port, outgoing connections, the reserve of the
+ * client ports, and handshakes at the HTTP port.
+ */
 const PEER_SIZED_POOLS = 5;
 const EXCESS_MS = 5_000;
 
 export interface ConnectionBudget {
-  /** For the client port and both Redis ports together. */
+  /** The connection limit for the client port and all Redis-protocol ports together. */
   readonly clients: number;
-  /** For each port of the nodes, and for the reserve of the client ports. */
+  /** The connection limit for each inter-node port, and for the reserve of the client ports. */
   readonly peers: number;
   readonly http: number;
 }
@@ -37,11 +42,14 @@ export class ConnectionLimit {
   private readonly reserve: number;
   private readonly onRefused: () => void;
   private open = 0;
-  /** Connections in the reserve that have not turned out to be a node's, the oldest first. */
+  /** The connections in the reserve that have not been identified as a node's, oldest first. */
   private readonly excess = new Map<string, Excess>();
   private ofNodes = 0;
 
-  /** @param reserve how many connections beyond `most` reach the port, marked as excess; without one they are closed at once */
+  /**
+   * @param reserve How many connections beyond `most` reach the port, marked as excess. Without a reserve they are
+   *   closed immediately.
+   */
   constructor(most: number, reserve = 0, onRefused: () => void = () => undefined) {
     this.most = most;
     this.reserve = reserve;
@@ -105,7 +113,7 @@ interface Excess extends ExcessConnection {
   close(): void;
 }
 
-/** It is the same for a socket and for the TLS connection over it. */
+/** Returns a key for the connection, which is the same for a socket and for the TLS connection over it. */
 function nameOf({ remoteAddress, remotePort, localPort }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localPort}`;
 }

@@ -1,20 +1,26 @@
-/** How this process makes connections: plain, or in TLS with what it has to show. */
+/** This module opens this process's outgoing connections, either in plain text or over TLS with its credentials. */
 import { isIP, connect as connectPlain, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { flawOf, whyNotTrusted } from './certificate-flaws.js';
 import { SECRET_NAME } from './cluster-secret.js';
 
-/** Every client has one of them. Left alone, two ends that run Node.js take one that costs either 4 ms of a processor. */
+/**
+ * The key exchange curves, one of which every client supports. By default, two Node.js peers choose one that costs each
+ * of them 4 ms of CPU time.
+ */
 export const FAST_CURVES = 'X25519:P-256';
 
 export interface Dialer {
-  /** A connection that is being made. What is written to it waits until it is safe. */
+  /** Returns a socket that is connecting. Writes to it are held until the connection is secured. */
   connect(options: TcpNetConnectOpts): Socket;
-  /** Over a connection that stands; rejects when the other end is not who it should be. @param host by which it was found */
+  /**
+   * Secures an established connection. Rejects if the peer fails verification.
+   * @param host The host name by which the peer was reached.
+   */
   secure(socket: Socket, host: string, port: number, protocols: readonly string[]): Promise<Socket>;
-  /** Why others may refuse the certificate that is shown to them, if that can be told here. */
+  /** The reason why peers may refuse this side's certificate, if it can be determined locally. */
   readonly flaw?: string | undefined;
-  /** To be sent with each call of gRPC. */
+  /** The headers to send with each gRPC call. */
   readonly callHeaders?: Readonly<Record<string, string>>;
 }
 
@@ -27,12 +33,16 @@ export class TlsDialer implements Dialer {
   private readonly options: () => ConnectionOptions;
   private readonly mayTryPlain: boolean;
   private readonly triesTlsFirst: () => boolean;
-  /** By host:port, what was found to work there, or is to be tried next. Only while plain connections are taken as well. */
+  /**
+   * The transport that is known to work, or is to be tried next, by host:port. Used only while plain connections are
+   * also allowed.
+   */
   private readonly found = new Map<string, 'plain' | 'tls'>();
 
   /**
-   * @param options asked for each connection: certificates change.
-   * @param triesTlsFirst left out: TLS or nothing. Else the other end may still speak plain or already TLS, and this is what to try first.
+   * @param options Called for each connection, because certificates change.
+   * @param triesTlsFirst If it is omitted, TLS is required. Otherwise the peer may speak either plain text or TLS, and
+   *   this returns whether to try TLS first.
    */
   constructor(options: () => ConnectionOptions, triesTlsFirst?: () => boolean) {
     this.options = options;
@@ -93,7 +103,7 @@ export class TlsDialer implements Dialer {
     });
   }
 
-  /** Whoever wants TLS ends a plain connection without a word. */
+  /** A server that requires TLS closes a plain connection without sending anything. */
   private watched(socket: Socket, place: string): Socket {
     const wasConnecting = socket.connecting;
     let stands = !wasConnecting;
@@ -105,7 +115,7 @@ export class TlsDialer implements Dialer {
   }
 }
 
-/** The key of the nodes instead of certificates, at both ends. */
+/** Returns the TLS options that use the cluster's pre-shared key instead of certificates at both ends. */
 export function withSecret(secret: Buffer): ConnectionOptions {
   return {
     ciphers: 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256',

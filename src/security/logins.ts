@@ -1,9 +1,11 @@
 /**
- * Tells right passwords from wrong ones, without the node being busy with it. To check one takes 60 ms of a processor, and a program may open a
- * hundred connections at once: a password that was checked is remembered by a keyed hash, and whoever comes with it meanwhile waits for the same check.
+ * This module verifies passwords without overloading the node. A check takes 60 ms of CPU time, and a client may open a
+ * hundred connections at the same time. A checked password is therefore cached under a keyed hash, and concurrent
+ * logins with it wait for the same check.
  *
- * Whoever guesses waits longer each time, and few checks run at once, whoever asks. A program with an old password says the same one for ever: that is
- * no guess, and nobody beside it waits. Clients give a login up after two to five seconds, so no pause is as long.
+ * Each wrong guess increases the backoff, and only a few checks run concurrently across all clients. A client with an
+ * outdated password repeats the same one forever; that does not count as a guess and delays no other client. Clients
+ * abandon a login after two to five seconds, so every backoff is shorter than that.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { DcacheError } from '../base/errors.js';
@@ -12,20 +14,20 @@ import type { User } from '../cluster/users/users.js';
 import type { Logins } from '../service/access.js';
 import { checkPassword } from './passwords.js';
 
-/** Threads of Node's pool are for files and names as well. */
+/** The maximum number of concurrent checks. Node's thread pool is also needed for files and DNS. */
 const MAX_CHECKS = 2;
 const MAX_WAITING = 1_000;
 const MAX_REMEMBERED = 10_000;
-/** Different wrong passwords before there is a pause. */
+/** The number of distinct wrong passwords allowed before the backoff starts. */
 const FREE_GUESSES = 3;
-/** Before the next one is looked at: doubled with each. */
+/** The first backoff before the next password is checked. It doubles with each guess. */
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 1_000;
-/** After so long without a wrong one, the pauses begin anew. */
+/** The time without a wrong guess after which the backoff is reset. */
 const FORGIVEN_MS = 60_000;
 
 interface Failures {
-  /** Wrong passwords, the same again and again included. */
+  /** The number of wrong passwords, including repeats of the same one. */
   times: number;
   guesses: number;
   lastGuessMs: number;
@@ -35,19 +37,19 @@ export interface LoginDeps {
   readonly logger: Logger;
   readonly nowMs: () => number;
   readonly pause: (ms: number) => Promise<void>;
-  /** A wrong password, to be counted. */
+  /** Called for each wrong password, so that it can be counted. */
   readonly onFailed: () => void;
 }
 
 export class PasswordLogins implements Logins {
   private readonly deps: LoginDeps;
   private readonly key = randomBytes(32);
-  /** By the keyed hash of name and password: which of the user's passwords it is. */
+  /** Which of the user's passwords matched, by the keyed hash of name and password. */
   private readonly right = new Map<string, string>();
-  /** In the same way: the passwords of the user that it is none of. */
+  /** The user's passwords that failed to match, by the same keyed hash. */
   private readonly wrong = new Map<string, string>();
   private readonly inProgress = new Map<string, Promise<string | undefined>>();
-  /** By address and name. */
+  /** The failed logins by address and name. */
   private readonly failures = new Map<string, Failures>();
   private running = 0;
   private readonly waiting: (() => void)[] = [];

@@ -1,7 +1,9 @@
 /**
- * How a node protects its ports and its connections to the others. Both threads have one, made from the same options.
+ * This module protects a node's ports and its connections to other nodes. Both threads have an instance, created from
+ * the same options.
  *
- * Between nodes there is either a secret that all of them know, or certificates at both ends. Clients see a certificate, if there is one for them.
+ * Nodes authenticate each other either with a shared secret or with certificates at both ends. Clients are shown a
+ * certificate if one is configured for them.
  */
 import type { ConnectionOptions, DetailedPeerCertificate, PeerCertificate, SecureContextOptions } from 'node:tls';
 import type { Logger } from '../base/log.js';
@@ -12,11 +14,11 @@ import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
 import { OPEN_PORT, TlsPortGuard, type PortGuard, type RefusedFor } from './port-guard.js';
 import { UNRESTRICTED_IDENTITY, UNAUTHENTICATED_IDENTITY, type Identity } from '../service/access.js';
 
-/** Plain data: it travels to the control thread. */
+/** The security options. They are plain data because they are sent to the control thread. */
 export interface SecurityOptions {
-  /** While plain connections are taken as well, a cluster changes to TLS node by node. */
+  /** Whether plain connections are accepted too, which lets a cluster switch to TLS node by node. */
   readonly takesPlain: boolean;
-  /** What clients are shown; undefined: they connect in plain text. */
+  /** The certificate that is presented to clients, or undefined if they connect in plain text. */
   readonly clients: CertificateFiles | undefined;
   readonly nodes: NodeProof;
 }
@@ -26,14 +28,17 @@ export type NodeProof =
   | {
       readonly by: 'certificate';
       readonly files: CertificateFiles & { readonly ca: string };
-      /** Its authority signs for nodes only. Else a certificate says itself that it is one of a node. */
+      /**
+       * Whether the CA signs only node certificates. Otherwise a certificate must itself state that it belongs to a
+       * node.
+       */
       readonly hasOwnAuthority: boolean;
     };
 
-/** The organizational unit in the certificates of nodes, where their authority signs for clients as well. */
+/** The organizational unit that marks a node certificate when the CA also signs client certificates. */
 export const NODE_UNIT = 'dcache-node';
 
-/** What the ports and connections of a node need to know of it. */
+/** The part of NodeSecurity that a node's ports and connections need. */
 export type Security = Pick<NodeSecurity, 'dialer' | 'guardNodes' | 'guardClients' | 'daysLeft' | 'close'>;
 
 export const UNPROTECTED: Security = {
@@ -44,37 +49,40 @@ export const UNPROTECTED: Security = {
   close: () => undefined,
 };
 
-/** Whether nobody can pass for a node who is none. */
+/** Returns whether it is impossible to impersonate a node. */
 export function protectsNodes(options: SecurityOptions | undefined): boolean {
   return options !== undefined && !options.takesPlain;
 }
 
 export interface SecurityDeps {
   readonly logger: Logger;
-  /** To be counted. */
+  /** Called for each refused connection, so that it can be counted. */
   readonly onRefused: (reason: RefusedFor) => void;
-  /** As far as this node knows it, 0 at first. */
+  /** Returns the cluster version as far as this node knows it, initially 0. */
   readonly clusterVersion: () => number;
 }
 
-/** Throws CONFIG_INVALID when a file cannot be used. @param options undefined where nothing is protected */
+/**
+ * Creates a node's security. Throws CONFIG_INVALID if a file cannot be used.
+ * @param options The options, or undefined if nothing is protected.
+ */
 export function protect(options: SecurityOptions | undefined, deps: SecurityDeps): Security {
   return options === undefined ? UNPROTECTED : new NodeSecurity(options, deps);
 }
 
-/** From which version of the cluster on every node can speak TLS (cluster/cluster-version.ts). */
+/** The cluster version from which every node supports TLS (cluster/cluster-version.ts). */
 const TLS_SINCE = 2;
 
-/** What a port speaks. */
+/** Describes the protocol of a port. */
 export interface PortProtocol {
-  /** As TLS calls it; none if it has no name for it. */
+  /** The protocol's ALPN names, or none if it has no such name. */
   readonly protocols: readonly string[];
-  /** What a client that speaks plain text where TLS is wanted can understand. */
+  /** A refusal that a plain-text client can understand when TLS is required. */
   readonly refusal: string;
 }
 
 export class NodeSecurity {
-  /** To other nodes. */
+  /** The dialer for connections to other nodes. */
   readonly dialer: Dialer;
   private readonly options: SecurityOptions;
   private readonly logger: Logger;
@@ -83,7 +91,7 @@ export class NodeSecurity {
   private readonly ofClients: Certificates | undefined;
   private readonly ofNodes: Certificates | undefined;
 
-  /** Throws CONFIG_INVALID when a file cannot be used. */
+  /** Throws CONFIG_INVALID if a file cannot be used. */
   constructor(options: SecurityOptions, { logger, onRefused, clusterVersion }: SecurityDeps) {
     const { nodes, clients, takesPlain } = options;
     this.options = options;
@@ -96,27 +104,30 @@ export class NodeSecurity {
     this.dialer = new TlsDialer(() => this.dialing, takesPlain ? () => clusterVersion() >= TLS_SINCE : undefined);
   }
 
-  /** For a port that only nodes connect to. */
+  /** Returns the guard for a port that only nodes connect to. */
   guardNodes(protocol: PortProtocol): PortGuard {
     return this.guard(protocol, true, this.options.takesPlain ? UNRESTRICTED_IDENTITY : undefined, () =>
       contextOf([this.ofNodes]),
     );
   }
 
-  /** For a port of clients, on which other nodes forward requests too. */
+  /** Returns the guard for a client port, on which other nodes also forward requests. */
   guardClients(protocol: PortProtocol): PortGuard {
     const { takesPlain, clients } = this.options;
     const plain = takesPlain ? UNRESTRICTED_IDENTITY : clients === undefined ? UNAUTHENTICATED_IDENTITY : undefined;
     return this.guard(protocol, false, plain, () => contextOf([this.ofClients, this.ofNodes]));
   }
 
-  /** Until the first certificate ends that this node shows or trusts; undefined without certificates. */
+  /**
+   * Returns the days until the first certificate that this node presents or trusts expires, or undefined if there are
+   * none.
+   */
   daysLeft(nowMs: number): number | undefined {
     const all = [this.ofClients, this.ofNodes].flatMap((one) => (one === undefined ? [] : [one.daysLeft(nowMs)]));
     return all.length === 0 ? undefined : Math.min(...all);
   }
 
-  /** As the files are now; it is also done by itself. */
+  /** Reloads the certificate files, which also happens automatically. */
   readAgain(): void {
     this.ofClients?.readAgain();
     this.ofNodes?.readAgain();
@@ -167,7 +178,10 @@ function hasNodeUnit({ subject }: PeerCertificate): boolean {
   return [subject.OU ?? []].flat().includes(NODE_UNIT);
 }
 
-/** The others would not believe a node without it, and nobody would know why no cluster comes about. Throws CONFIG_INVALID. */
+/**
+ * Throws CONFIG_INVALID if the certificate lacks the node unit. Other nodes would reject it, and it would be unclear
+ * why no cluster forms.
+ */
 function checkUnit(files: CertificateFiles): void {
   const [own] = certificatesIn(readCertificates(files).cert, files.cert);
   if (own !== undefined && hasNodeUnit(own.toLegacyObject())) return;
@@ -177,14 +191,14 @@ function checkUnit(files: CertificateFiles): void {
   throw new DcacheError('CONFIG_INVALID', `${files.cert} is not a node certificate: ${way}`);
 }
 
-/** The first shows its certificate; the authorities of all are trusted. */
+/** Builds a TLS context that presents the first entry's certificate and trusts the CAs of all entries. */
 function contextOf(all: readonly (Certificates | undefined)[]): SecureContextOptions {
   const known = all.flatMap((one) => (one === undefined ? [] : [one.current]));
   const ca = known.flatMap((one) => one.ca ?? []);
   return { cert: known[0]?.cert, key: known[0]?.key, ...(ca.length === 0 ? {} : { ca }) };
 }
 
-/** Fingerprints from its issuer up to the root, which has issued itself. */
+/** Returns the fingerprints of the chain from the certificate's issuer up to the self-signed root. */
 function issuersOf(certificate: DetailedPeerCertificate): readonly string[] {
   const found: string[] = [];
   let issuer: DetailedPeerCertificate | undefined = certificate.issuerCertificate;

@@ -1,20 +1,20 @@
 /**
- * Passwords and what the cluster keeps of them. Each hash or check takes some 60 ms of a thread of Node's pool, and 16 MiB there, so whoever checks
- * what strangers send has to see to it that few run at a time.
+ * This module hashes and verifies passwords. Each hash or check takes about 60 ms and 16 MiB on a thread of Node's
+ * pool, so a caller that checks untrusted input must limit concurrency.
  */
 import { randomBytes, scrypt, timingSafeEqual, type ScryptOptions } from 'node:crypto';
 import { DcacheError } from '../base/errors.js';
 import type { PasswordHash } from '../cluster/users/users.js';
 
-/** Logarithm of scrypt's N. Hashes keep the one that they were made with, so it can be raised. */
+/** The logarithm of scrypt's N. Each hash stores its own cost, so this can be raised. */
 const COST = 14;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 const MAX_MEMORY_BYTES = 64 * 1024 * 1024;
-/** Of a password. Nobody types more; what is longer is a file by mistake, or meant to keep the node busy. */
+/** The maximum password length. Anything longer is a file passed by mistake, or an attempt to keep the node busy. */
 const MAX_CHARACTERS = 1_024;
 
-/** Rejects with INVALID_ARGUMENT. */
+/** Hashes a password. Rejects with INVALID_ARGUMENT if it is empty or too long. */
 export async function hashPassword(text: string): Promise<PasswordHash> {
   if (text === '') throw new DcacheError('INVALID_ARGUMENT', 'the password is empty');
   if (text.length > MAX_CHARACTERS) {
@@ -24,10 +24,13 @@ export async function hashPassword(text: string): Promise<PasswordHash> {
   return { salt: new Uint8Array(salt), cost: COST, hash: await derive(text, salt, COST) };
 }
 
-/** Of no password. */
+/** A dummy hash that matches no password. */
 const NOBODYS: PasswordHash = { salt: new Uint8Array(SALT_BYTES), cost: COST, hash: new Uint8Array(HASH_BYTES) };
 
-/** Whether one of `hashes` is of this password. Without any it is not, and takes as long: who asks does not learn which users there are. */
+/**
+ * Returns whether the password matches one of `hashes`. With no hashes it returns false after the same time, so the
+ * caller cannot learn which users exist.
+ */
 export async function checkPassword(text: string, hashes: readonly PasswordHash[]): Promise<boolean> {
   if (text.length > MAX_CHARACTERS) return false;
   for (const { salt, cost, hash } of hashes.length === 0 ? [NOBODYS] : hashes) {

@@ -1,8 +1,8 @@
 /**
- * Who may connect to a port, and what is known of them. Plain connections and TLS come to the same port: the first byte tells them apart, so a
- * cluster can change from one to the other node by node.
+ * This module decides who may connect to a port, and establishes their identity. Plain and TLS connections share a port
+ * and are distinguished by their first byte, so a cluster can switch from one to the other node by node.
  *
- * Whoever shows a certificate or knows the cluster secret has proven it when the port hears of the connection.
+ * By the time the port receives a connection, any certificate or knowledge of the cluster secret has been verified.
  */
 import { constants } from 'node:crypto';
 import { Socket } from 'node:net';
@@ -19,13 +19,13 @@ import { whyNotTrusted } from './certificate-flaws.js';
 import { FAST_CURVES } from './dialer.js';
 import { SECRET_NAME } from './cluster-secret.js';
 
-/** Has proven it. */
+/** The identity of a peer that has proven to be a node. */
 const NODE: Identity = { node: 'proven', certificateName: undefined };
 
 export type OnConnection = (socket: Socket, identity: Identity) => void;
 
 export interface PortGuard {
-  /** What to do with a socket that has just been accepted. */
+  /** Returns the handler for newly accepted sockets. */
   watch(onConnection: OnConnection): (socket: Socket) => void;
 }
 
@@ -34,22 +34,22 @@ export const OPEN_PORT: PortGuard = {
 };
 
 export interface GuardOptions {
-  /** What the port shows and checks now; asked again by `renew`. */
+  /** Returns what the port currently presents and verifies against. `renew` calls it again. */
   readonly context: () => SecureContextOptions;
-  /** The key of the nodes, if they have one. */
+  /** The nodes' pre-shared key, if they have one. */
   readonly secret: Buffer | undefined;
-  /** Whether a certificate that is valid here is one of a node. */
+  /** Returns whether a valid certificate belongs to a node. */
   readonly isNodeCertificate: (certificate: DetailedPeerCertificate) => boolean;
-  /** What plain connections are taken for; undefined: they are refused. */
+  /** The identity given to plain connections, or undefined if they are refused. */
   readonly plain: Identity | undefined;
-  /** Whether only nodes have business here. */
+  /** Whether only nodes may connect. */
   readonly onlyNodes: boolean;
-  /** What the port speaks, as TLS calls it (ALPN); none if it has no name for it. */
+  /** The ALPN names of the port's protocol, or none if it has no such name. */
   readonly protocols: readonly string[];
-  /** Told to a plain connection before it is closed, if its protocol has words for it. */
+  /** The message sent to a plain connection before it is closed, if its protocol has one. */
   readonly refusal: string;
   readonly logger: Logger;
-  /** To be counted. */
+  /** Called for each refused connection, so that it can be counted. */
   readonly onRefused: (reason: RefusedFor) => void;
 }
 
@@ -58,7 +58,10 @@ export type RefusedFor = 'plain' | 'handshake' | 'certificate' | 'not-a-node';
 const TLS_HANDSHAKE = 0x16;
 const HANDSHAKE_MS = 10_000;
 const MAX_TOLD = 1_000;
-/** What belongs to a key of 32 bytes in TLS 1.3. With others, a connection could name the key and then do without it. */
+/**
+ * The allowed ciphers. In TLS 1.3 they are those that fit a 32-byte key; with others, a connection could name the key
+ * and then proceed without it.
+ */
 const CIPHERS =
   'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305';
 
@@ -73,7 +76,7 @@ export class TlsPortGuard implements PortGuard {
   private readonly options: GuardOptions;
   private readonly server: Server;
   private onConnection: OnConnection = (socket) => void socket.destroy();
-  /** Told in the log, by reason and host: once, as long as it is remembered. */
+  /** The refusals already logged, by reason and host. Each is logged once for as long as it is remembered. */
   private readonly reported = new Set<string>();
 
   constructor(options: GuardOptions) {
@@ -100,7 +103,7 @@ export class TlsPortGuard implements PortGuard {
     });
   }
 
-  /** The certificates have changed. Connections that stand go on. */
+  /** Applies changed certificates. Established connections continue. */
   renew(): void {
     this.server.setSecureContext({ ...this.options.context(), ...ALWAYS });
   }
@@ -148,7 +151,7 @@ export class TlsPortGuard implements PortGuard {
     socket.destroy();
   }
 
-  /** Undefined: what it has shown is not valid. */
+  /** Returns undefined if the peer's certificate is invalid. */
   private identityOf(socket: TLSSocket): Identity | undefined {
     if (this.options.secret !== undefined && socket.isSessionReused()) return NODE;
     const certificate = socket.getPeerCertificate(true);
@@ -170,7 +173,10 @@ export class TlsPortGuard implements PortGuard {
   }
 }
 
-/** That of TLS forgets the address with the connection. Private in Node; without it the log does not know who it was. */
+/**
+ * Returns the socket underneath a TLS socket, which forgets its address when the connection closes. The field is
+ * private in Node, but without it the log could not name the peer.
+ */
 function socketBelow(socket: TLSSocket): Socket {
   const below: unknown = Reflect.get(socket, '_parent');
   return below instanceof Socket ? below : socket;

@@ -1,47 +1,55 @@
 /**
- * Who asks, and what he may. Each connection, or call, has a Visitor, and every request is looked at with it before it goes on. Users change while
- * connections stand: what counts is what the table says at that moment.
+ * This module implements authentication and authorization. Each connection or call has an AuthContext, against which
+ * every request is checked before it proceeds. Users can change while connections are open, and the user table at the
+ * time of the request applies.
  *
- * Without users everybody may do everything. A node that has just started does not know yet whether there are some: requests wait for that, and only
- * the state of the cluster is told to everybody meanwhile. Nodes of the cluster always may; whether a connection is one of a node, the port has found out.
+ * Without users, every client may do everything. A node that has just started does not know yet whether there are
+ * users. Requests wait until it does, and meanwhile only the cluster's status is open to all. Cluster nodes are always
+ * authorized; the port determines whether a connection comes from a node.
  */
 import { DcacheError } from '../base/errors.js';
 import { DEFAULT_USER, hasRole, mayUseKey, type Role, type User, type Users } from '../cluster/users/users.js';
 import { nameOf } from '../store/databases.js';
 import { isWrite, type KvRequest } from '../store/requests.js';
 
-/** What a connection has proven before the first request. */
+/** What a connection has proven before its first request. */
 export interface Identity {
-  /** Whether it is another node of this cluster. `believed`: nothing says so but itself, and that is enough while there are no users. */
+  /**
+   * Whether the peer is another node of this cluster. `believed` means that it only claims to be, which suffices while
+   * there are no users.
+   */
   readonly node: 'proven' | 'believed' | 'no';
-  /** The common name of the certificate that it has shown. */
+  /** The common name of the certificate that the peer presented. */
   readonly certificateName: string | undefined;
   /** Set if the connection is beyond the limit of client connections (security/connection-limits.ts). */
   readonly excess?: ExcessConnection;
 }
 
-/** It serves no client, and is closed within seconds unless it is another node's. */
+/**
+ * A connection beyond the limit. It serves no client, and is closed within seconds unless it belongs to another node.
+ */
 export interface ExcessConnection {
   keepForNode(): void;
 }
 
-/** Of a connection that has shown nothing. */
+/** The identity of a connection that has presented no credentials. */
 export const UNAUTHENTICATED_IDENTITY: Identity = { node: 'no', certificateName: undefined };
-/** Where nothing protects the nodes from one another. */
+/** The identity of a connection when nodes do not authenticate each other. */
 export const UNRESTRICTED_IDENTITY: Identity = { node: 'believed', certificateName: undefined };
 
-/** Tells right passwords from wrong ones (security/logins.ts). */
+/** Verifies passwords (security/logins.ts). */
 export interface Logins {
   /**
-   * Resolves with what proves it, which `stillHolds` knows again; undefined if it is wrong. Rejects with OVERLOADED.
-   * @param from the address that it comes from
+   * Resolves with a proof of the password that `stillHolds` recognizes, or with undefined if the password is wrong.
+   * Rejects with OVERLOADED.
+   * @param from The client's address.
    */
   check(user: User | undefined, name: string, password: string, from: string): Promise<string | undefined> | string;
-  /** Whether that password is one of the user's, still. */
+  /** Returns whether the proven password is still one of the user's. */
   stillHolds(user: User, proof: string): boolean;
 }
 
-/** An election takes less. */
+/** The timeout for learning the users, which is longer than an election. */
 const PATIENCE_MS = 3_000;
 
 const NO_LOGINS: Logins = { check: () => Promise.resolve(undefined), stillHolds: () => false };
@@ -49,31 +57,34 @@ const NO_LOGINS: Logins = { check: () => Promise.resolve(undefined), stillHolds:
 export class Access {
   readonly logins: Logins;
   private users = new Map<string, User>();
-  /** Whether it is known which users there are. Only read by others, as the next: every request asks. */
+  /** Whether the users are known. Every request reads this field and the next; callers must not modify them. */
   isKnown: boolean;
-  /** Whether nobody is asked who he is. */
+  /** Whether no authentication is required. */
   isOpen: boolean;
   private readonly listeners = new Set<() => void>();
   private waiting = new Set<() => void>();
 
-  /** @param isKnown false: not before `setUsers` */
+  /** @param isKnown False if the users are unknown until `setUsers` is called. */
   constructor(logins = NO_LOGINS, isKnown = true) {
     this.logins = logins;
     this.isKnown = this.isOpen = isKnown;
   }
 
-  /** Whether whoever says that he is a node may be one: there is no user whose rights that would go around. */
+  /**
+   * Whether a peer that merely claims to be a node is trusted. This holds while there is no user whose permissions it
+   * could bypass.
+   */
   get believesNodes(): boolean {
     return this.users.size === 0;
   }
 
-  /** Calls `then` as soon as the users are known. Returns how to do without it. */
+  /** Calls `then` as soon as the users are known. Returns a function that cancels the call. */
   onceKnown(then: () => void): () => void {
     this.waiting.add(then);
     return () => void this.waiting.delete(then);
   }
 
-  /** Rejects with NO_LEADER when that takes too long. */
+  /** Resolves when the users are known. Rejects with NO_LEADER after a timeout. */
   async untilKnown(): Promise<void> {
     if (this.isKnown) return;
     await new Promise<void>((resolve, reject) => {
@@ -88,13 +99,13 @@ export class Access {
     });
   }
 
-  /** Calls `listener` after each change of the users, until the function that it returns is called. */
+  /** Calls `listener` after each change to the users, until the returned function is called. */
   listen(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => void this.listeners.delete(listener);
   }
 
-  /** From now on. */
+  /** Replaces the users, with immediate effect. */
   setUsers(users: Users): void {
     this.users = new Map(users.map((user) => [user.name, user]));
     this.isKnown = true;
@@ -115,23 +126,23 @@ export class Access {
 
 export interface AuthContextOptions {
   readonly identity: Identity;
-  /** Address of the other end. */
+  /** The peer's address. */
   readonly from: string;
-  /** The port there, if it is known. */
+  /** The peer's port, if it is known. */
   readonly port?: number | undefined;
-  /** Whether nobody is served while there are no users. */
+  /** Whether all clients are refused while there are no users. */
   readonly needsUser?: boolean;
 }
 
-/** Who somebody says that he is. */
+/** The user that a client has logged in as. */
 interface Login {
   readonly name: string;
-  /** Undefined where none was asked for. */
+  /** Undefined if no password was required. */
   readonly proof: string | undefined;
 }
 
 export class AuthContext {
-  /** With the port, if it is known. */
+  /** The peer's address, with its port if that is known. */
   readonly address: string;
   private readonly access: Access;
   private readonly options: AuthContextOptions;
@@ -144,23 +155,25 @@ export class AuthContext {
     this.address = port === undefined ? from : `${from.includes(':') ? `[${from}]` : from}:${port}`;
   }
 
-  /** The address of the other end; empty for what comes from inside. */
+  /** The peer's address, or empty for internal requests. */
   get from(): string {
     return this.options.from;
   }
 
-  /** Whether it has proven to be one. */
+  /** Whether the peer has proven to be a node. */
   get isNode(): boolean {
     return this.options.identity.node === 'proven';
   }
 
-  /** Whether requests that it forwards may be believed: they have been looked at where they came in. */
+  /**
+   * Whether the requests that the peer forwards can be trusted to have been authorized at the node where they arrived.
+   */
   get mayForward(): boolean {
     const { node } = this.options.identity;
     return node === 'proven' || (node === 'believed' && this.access.believesNodes);
   }
 
-  /** To be called before a request or link is served. Throws OVERLOADED to a client beyond the limit of connections. */
+  /** Throws OVERLOADED for a client beyond the connection limit. Call it before serving a request or link. */
   checkConnection(isOfNode: boolean): void {
     const { excess } = this.options.identity;
     if (excess === undefined) return;
@@ -169,7 +182,7 @@ export class AuthContext {
     throw new DcacheError('OVERLOADED', `max number of clients reached: ${advice}`);
   }
 
-  /** Whoever is asking now; undefined where nobody is asked, and for somebody unknown. */
+  /** The current user. It is undefined if no authentication is required, or the client is unauthenticated. */
   get user(): User | undefined {
     const { access, login } = this;
     const { certificateName } = this.options.identity;
@@ -186,7 +199,8 @@ export class AuthContext {
   }
 
   /**
-   * Whether he has said who he is, and that was never looked at, or holds no more. Programs say it once for each connection: this one has to end.
+   * Whether the client has logged in with credentials that were never verified or are no longer valid. Clients log in
+   * once per connection, so this connection must be closed.
    */
   get mustComeAgain(): boolean {
     const { access, login } = this;
@@ -195,8 +209,8 @@ export class AuthContext {
   }
 
   /**
-   * Waits until the users are known. Rejects with NOT_AUTHENTICATED, with OVERLOADED when too many try, or with NO_LEADER. Who was there before is
-   * there still, then.
+   * Logs in once the users are known. Rejects with NOT_AUTHENTICATED, with OVERLOADED if there are too many attempts,
+   * or with NO_LEADER. After a failure, the previous login stays in effect.
    */
   async logIn(name: string, password: string): Promise<void> {
     await this.access.untilKnown();
@@ -215,12 +229,15 @@ export class AuthContext {
     this.login = undefined;
   }
 
-  /** Whether nobody can say yet what he may. */
+  /** Whether the client's permissions are not known yet. */
   get mustWait(): boolean {
     return !this.access.isKnown && this.options.identity.node !== 'proven';
   }
 
-  /** Throws NOT_AUTHENTICATED or NOT_ALLOWED. While that is not known, only for an administrator, with NO_LEADER: requests about keys wait (`check`). */
+  /**
+   * Checks a role, and throws NOT_AUTHENTICATED or NOT_ALLOWED if the client lacks it. While the users are unknown, it
+   * throws only for the admin role, with NO_LEADER; requests for keys wait instead (`check`).
+   */
   may(role: Role): void {
     if (this.isFree() || (this.mustWait && role !== 'admin')) return;
     if (this.mustWait) throw usersUnknown();
@@ -228,21 +245,24 @@ export class AuthContext {
     if (!hasRole(user, role)) throw notAllowed(user, role);
   }
 
-  /** Throws NOT_AUTHENTICATED or NOT_ALLOWED. Not while he must wait. */
+  /**
+   * Authorizes a request, and throws NOT_AUTHENTICATED or NOT_ALLOWED if it is refused. Do not call it while the client
+   * must wait.
+   */
   check(request: KvRequest): void {
     if (this.isFree()) return;
     const refusal = refusalOf(this.known(), request);
     if (refusal !== undefined) throw refusal;
   }
 
-  /** Those that he may know of. Throws NOT_AUTHENTICATED. */
+  /** Returns the entries whose keys the client may see. Throws NOT_AUTHENTICATED if it is not logged in. */
   visible<Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] {
     const user = this.isFree() ? undefined : this.known();
     if (user === undefined || user.prefixes.length === 0) return entries;
     return entries.filter(({ key }) => mayUse(user, key));
   }
 
-  /** Whether no user's rights bind him. */
+  /** Returns whether no user's permissions restrict the client. */
   isFree(): boolean {
     const { identity, needsUser } = this.options;
     return identity.node === 'proven' || (this.access.isOpen && needsUser !== true);
@@ -259,23 +279,26 @@ export class AuthContext {
   }
 }
 
-/** Of a port that others reach in plain text. */
+/** The error message of a port that other machines reach in plain text. */
 export const NO_USERS_YET =
   'this port accepts plaintext connections from other machines, so it requires authentication, but there ' +
   'are no users yet: create one with `dcache user set`, or start the node with --tls-cert or --insecure';
 
-/** A node that has started and not caught up yet. */
+/** Returns the error of a node that has started but not yet caught up. */
 export function usersUnknown(): DcacheError {
   return new DcacheError('NO_LEADER', 'this node has not loaded the user list yet; try again in a moment');
 }
 
-/** For what comes from inside of the cluster. */
+/** The context for requests that originate inside the cluster. */
 export const NODE_AUTH_CONTEXT = new AuthContext(new Access(), {
   identity: { node: 'proven', certificateName: undefined },
   from: '',
 });
 
-/** What a request asks of whoever makes it is a role, and the keys that it touches. Undefined when `user` may do it. */
+/**
+ * Checks the role that a request needs and the keys that it touches. Returns the refusal, or undefined if `user` is
+ * authorized.
+ */
 function refusalOf(user: User, request: KvRequest): DcacheError | undefined {
   const role: Role = mayChange(request) ? 'write' : 'read';
   if (!hasRole(user, role)) return notAllowed(user, role);
@@ -293,12 +316,15 @@ function refusalOf(user: User, request: KvRequest): DcacheError | undefined {
   );
 }
 
-/** Whatever the database: it is no part of the name. */
+/** Returns whether the user may use the key. The database is ignored, because it is not part of the name. */
 function mayUse(user: User, key: Uint8Array): boolean {
   return user.prefixes.length === 0 || mayUseKey(user, nameOf(key));
 }
 
-/** A transaction goes the way of writes whatever is in it. */
+/**
+ * Returns whether a request may modify data. A transaction takes the write path whatever it contains, so its contents
+ * decide.
+ */
 function mayChange(request: KvRequest): boolean {
   if (request.type !== 'transaction') return isWrite(request);
   const { script, requests } = request;
@@ -310,7 +336,7 @@ function notAllowed(user: User, role: Role): DcacheError {
   return new DcacheError('NOT_ALLOWED', `the user ${user.name} may not ${needed}`);
 }
 
-/** Those that it names. What a scan finds is looked at when it is answered, and a count tells no names. */
+/** Returns the keys that a request names. Scan results are filtered in the reply, and a count reveals no names. */
 function keysOf(request: KvRequest): readonly Uint8Array[] {
   switch (request.type) {
     case 'scan':

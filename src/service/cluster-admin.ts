@@ -1,4 +1,4 @@
-/** What can be asked of a cluster, and changed in it, at any of its nodes. Implemented by node/cluster-admin.ts. */
+/** The administrative queries and changes that any node of a cluster offers. node/cluster-admin.ts implements them. */
 import type { ScrubRun } from '../actors/data/data-plane.js';
 import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
@@ -10,25 +10,29 @@ import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 export interface ClusterAdmin {
   nodeReport(): Promise<NodeReport>;
   clusterReport(): Promise<ClusterReport>;
-  /** @param withinMs only samples of the last so many milliseconds; 0: all there are */
+  /** @param withinMs The maximum age of the samples, or 0 for all samples. */
   nodeActivity(withinMs: number): NodeActivity;
-  /** Of the nodes that answer, by the clock of this one. */
+  /** Returns the activity of the nodes that respond, with times on this node's clock. */
   clusterActivity(withinMs: number): Promise<readonly NodeActivity[]>;
-  /** As this node has applied it. Without groups in raft mode, and until they have been created. */
+  /** Returns the map as this node has applied it. It has no groups in raft mode, or before they are created. */
   clusterMap(): MapReport;
-  /** Lets a node of that name join. Any node takes it to the leader. */
+  /** Allows a node with that name to join. Any node forwards the request to the leader. */
   addNode(nodeId: string): Promise<void>;
   removeNode(nodeId: string): Promise<void>;
-  /** That node leaves in good order and is started anew; resolves when it has accepted. Rejects when nobody would start it. */
+  /**
+   * Makes that node leave gracefully and restart. Resolves when it has accepted, and rejects if no supervisor would
+   * start it again.
+   */
   restartNode(nodeId: string): Promise<void>;
   /**
-   * All nodes stop together. Resolves, when they have accepted, with those that have not.
-   * @param clusterId empty, except from the node that tells the others: then only this one stops
+   * Stops all nodes together. Once they have accepted, it resolves with the nodes that have not.
+   * @param clusterId Empty, except in the call from the coordinating node to the others, where it means that only the
+   *   receiver stops.
    */
   stopCluster(clusterId: string): Promise<readonly string[]>;
-  /** What all nodes write of their values from now on. */
+  /** Sets the persistence mode of all nodes. */
   setPersist(persist: string): Promise<void>;
-  /** What declaring the loss of the groups that are lost would do; empty: none is. */
+  /** Returns what declaring the loss of each lost group would do. The list is empty if no group is lost. */
   previewLosses(): Promise<readonly GroupLossReport[]>;
   /** Declares the losses of these groups, as previewed. */
   acceptLosses(losses: readonly GroupEpoch[]): Promise<void>;
@@ -36,22 +40,25 @@ export interface ClusterAdmin {
   /** Changes a user, or adds one. */
   setUser(setting: UserSetting): Promise<void>;
   removeUser(name: string): Promise<void>;
-  /** As the leader has them, by name. */
+  /** Returns the users as the leader has them, sorted by name. */
   listUsers(): Promise<readonly UserReport[]>;
-  /** The text of a script that this node knows. @param digest SHA-1, in lower case */
+  /**
+   * Returns the source of a script that this node has cached.
+   * @param digest The script's SHA-1 in lower case.
+   */
   findScript(digest: string): Uint8Array | undefined;
-  /** Begins a scrub of this node, or makes haste with the one under way. Throws as DataPlane.scrub does. */
+  /** Starts a scrub of this node, or speeds up the one in progress. Throws as DataPlane.scrub does. */
   scrub(): ScrubRun;
 }
 
-/** A UserChange as somebody asks for it: with the password itself. */
+/** A UserChange as an operator requests it, with the plain-text password. */
 export interface UserSetting extends Omit<UserChange, 'password'> {
   readonly password?: { readonly type: 'replace' | 'add'; readonly text: string } | { readonly type: 'none' };
 }
 
-/** What may be told of a user. */
+/** The part of a user that may be reported. */
 export interface UserReport extends Pick<User, 'name' | 'role' | 'prefixes' | 'channels' | 'needsNoPassword'> {
-  /** How many are right. */
+  /** The number of valid passwords. */
   readonly passwords: number;
 }
 

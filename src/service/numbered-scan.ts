@@ -1,10 +1,11 @@
 /**
- * Scans whose cursor is a number, for clients that know no other. A page then ends between two tags of the index, never between two keys of
- * one, so that partition and tag say where the next begins:
+ * This module implements scans with a numeric cursor, for clients that support no other kind. A page then ends between
+ * two index tags, never between two keys with the same tag, so the partition and tag identify where the next page
+ * starts:
  *
- *   number := 1 + partition · 2^32 + (tag + 2^31)      0: from the beginning; in an answer: that was the last page
+ *   number := 1 + partition · 2^32 + (tag + 2^31)      0: from the beginning; in a reply: that was the last page
  *
- * Any other number is a place as well, where a page begins; one behind the last partition is the end.
+ * Any other number is also a valid start of a page, and one beyond the last partition is the end.
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { decodePosition, encodePosition } from '../store/scan/scan-cursor.js';
@@ -23,14 +24,14 @@ export interface NumberedPage {
   readonly next: number;
 }
 
-/** What the cursors of the data plane are made of: in ecc mode they begin with a partition (actors/ecc/ecc-router.ts). */
+/** Describes the data plane's cursors, which in ecc mode start with a partition (actors/ecc/ecc-router.ts). */
 export interface ScanSpace {
   readonly isPartitioned: boolean;
-  /** 0 while it is not known. */
+  /** The number of partitions, or 0 while it is unknown. */
   readonly partitions: number;
 }
 
-/** @param scan takes cursors as the data plane has them */
+/** @param scan Performs a scan with the data plane's cursors. */
 export async function numberedScan(
   from: number,
   { isPartitioned, partitions }: ScanSpace,
@@ -49,7 +50,10 @@ export async function numberedScan(
   return { entries, next: numberOf(page.cursor, isPartitioned) };
 }
 
-/** As `numberedScan`, with the same numbers, but only of some partitions. @param partitions ascending */
+/**
+ * Like `numberedScan`, with the same numbers, but scans only the given partitions.
+ * @param partitions The partitions in ascending order.
+ */
 export async function numberedScanOf(
   partitions: readonly number[],
   from: number,

@@ -1,7 +1,8 @@
 /**
- * What release 0.1.0 does not know, made of what it does, while a node of it is in the cluster: read a value, then write on condition that it
- * is still the same version, and begin again if somebody was faster. So each takes effect at once, but for one thing: a change of the time
- * to live alone keeps the version, and is not noticed between the two.
+ * This module emulates requests that release 0.1.0 does not support, for as long as a node of that release is in the
+ * cluster. It reads the value, writes on condition that the version is unchanged, and retries if another client was
+ * faster. Each request is therefore atomic, with one exception: a change to the TTL alone keeps the version, and goes
+ * unnoticed between the read and the write.
  */
 import { EMPTY_BYTES, fromLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
@@ -20,7 +21,11 @@ type AnswerOf<Type extends KvAnswer['type']> = Extract<KvAnswer, { type: Type }>
 type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { type: Type }>;
 type Rejected = Extract<ReturnType<typeof added>, { type: 'rejected' }>;
 
-/** @param request for which `isOfVersion2` holds. @param ask takes the old ones. Rejects with a DcacheError. */
+/**
+ * Emulates a request. Rejects with a DcacheError.
+ * @param request A request for which `isOfVersion2` holds.
+ * @param ask Executes the old kinds of requests.
+ */
 export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs: () => number): Promise<KvAnswer> {
   switch (request.type) {
     case 'get': {
@@ -62,7 +67,7 @@ export async function emulateWithOldRequests(ask: Ask, request: KvRequest, nowMs
   }
 }
 
-/** Asks for what is answered in kind. */
+/** Executes a request whose reply has the same type. */
 async function askFor<Type extends KvRequest['type']>(ask: Ask, request: RequestOf<Type>): Promise<AnswerOf<Type>> {
   const answer = await ask(request);
   if (answer.type !== request.type)
@@ -70,7 +75,9 @@ async function askFor<Type extends KvRequest['type']>(ask: Ask, request: Request
   return answer as AnswerOf<Type>;
 }
 
-/** With an end that is given as a time; one that is over deletes what the set would have replaced. */
+/**
+ * Emulates a set with an absolute expiry time. A time in the past deletes the value that the set would have replaced.
+ */
 function set(ask: Ask, request: RequestOf<'set'>, nowMs: () => number): Promise<KvAnswer> {
   const lifetime = asOld(request.lifetime, nowMs());
   if (lifetime !== 'over') return ask({ ...request, lifetime });
@@ -85,7 +92,7 @@ function set(ask: Ask, request: RequestOf<'set'>, nowMs: () => number): Promise<
   });
 }
 
-/** Deletes a value and tells what it was. */
+/** Deletes a value and returns it. */
 function take(ask: Ask, { key, condition }: RequestOf<'delete'>): Promise<KvAnswer> {
   return untilDone(async () => {
     const { value: old, version } = await askFor(ask, { type: 'get', key });
@@ -122,7 +129,7 @@ interface Change {
   readonly tell: (version: number) => KvAnswer;
 }
 
-/** Puts what `next` makes of the value in its place, and keeps its time to live. */
+/** Replaces the value with the result of `next`, keeping its TTL. */
 function change(ask: Ask, key: Uint8Array, next: (value: Uint8Array | null) => Change | Rejected): Promise<KvAnswer> {
   return untilDone(async () => {
     const before = await askFor(ask, { type: 'get', key });
@@ -148,7 +155,7 @@ function asOld(lifetime: Lifetime, nowMs: number): Lifetime | 'over' {
   return ttlMs <= 0 ? 'over' : { type: 'ttl', ttlMs: Math.min(ttlMs, LIMITS.maxTtlMs) };
 }
 
-/** Tries until nobody else was faster. */
+/** Retries until no concurrent write interferes. */
 async function untilDone(attempt: () => Promise<KvAnswer | undefined>): Promise<KvAnswer> {
   const deadlineMs = performance.now() + LIMITS.defaultRequestTimeoutMs;
   do {

@@ -1,6 +1,6 @@
 /**
- * Cursors of scans as clients see them: the store's cursor behind a mark of the scan that it belongs to. A store takes
- * every cursor at its word, so one of another cluster, of another prefix, or one made up, must not reach it.
+ * This module wraps the store's scan cursor for clients, prefixing it with a mark of the scan that it belongs to. A
+ * store trusts every cursor, so one that is made up, or comes from another cluster or prefix, must not reach it.
  *
  *   cursor := format(1 byte) mark(4 bytes) cursor of the store      mark := FNV-1a of cluster id, prefix and store's cursor
  */
@@ -12,13 +12,15 @@ const FORMAT = 1;
 const MARK_AT = 1;
 const INNER_AT = 5;
 
-/** What a client gets for the store's cursor; empty stays empty. */
+/** Wraps the store's cursor for a client. An empty cursor stays empty. */
 export function sealCursor(cursor: Uint8Array, clusterId: string, prefix: Uint8Array): Uint8Array {
   if (cursor.length === 0) return EMPTY_BYTES;
   return concatBytes([Uint8Array.of(FORMAT), markOf(cursor, clusterId, prefix), cursor]);
 }
 
-/** The store's cursor in what a client sent, borrowed from it. Throws INVALID_ARGUMENT when it is of another scan. */
+/**
+ * Returns the store's cursor as a view into the client's cursor. Throws INVALID_ARGUMENT if it belongs to another scan.
+ */
 export function openCursor(cursor: Uint8Array, clusterId: string, prefix: Uint8Array): Uint8Array {
   if (cursor.length === 0) return EMPTY_BYTES;
   const inner = cursor.subarray(INNER_AT);

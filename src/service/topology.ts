@@ -1,29 +1,34 @@
-/** Where clients can send their requests, by what the data plane of this node knows. */
+/** This module derives the topology for clients from what this node's data plane knows. */
 import type { DataPlane } from '../actors/data/data-plane.js';
 import type { Mode } from '../base/ids.js';
 import { EMPTY_MAP, primaryOf } from '../cluster/map/cluster-map.js';
 import { reportMap, type MapReport } from '../cluster/map/map-report.js';
 import { partitionOfSlot, slotOf } from '../cluster/slots.js';
 
-/** Where a client can send its requests. Addresses are host:port of client ports. */
+/** Describes where a client can send its requests. Addresses are the host:port of client ports. */
 export interface Topology {
   readonly nodes: readonly string[];
-  /** raft mode: the node that writes take the shortest way to; empty while none is known, and in ecc mode. */
+  /** In raft mode, the node that is the shortest path for writes. It is empty while none is known, and in ecc mode. */
   readonly leader: string;
   readonly mode: string;
-  /** ecc mode: data positions of a group; 0 in raft mode, and until the groups have been created. */
+  /**
+   * In ecc mode, the number of data positions in a group. It is 0 in raft mode and until the groups have been created.
+   */
   readonly k: number;
-  /** ecc mode: the primary of each partition, k for each group; empty while it is not known. */
+  /** In ecc mode, the primary of each partition, k per group. An entry is empty while its primary is unknown. */
   readonly primaries: readonly string[];
-  /** Raft index of the map that says so: of two nodes' words the one with the larger index is newer. */
+  /**
+   * The Raft index of the map that this topology reflects. Of two nodes' topologies, the one with the larger index is
+   * newer.
+   */
   readonly mapIndex: number;
-  /** ecc mode: how many losses of data each group has had. */
+  /** In ecc mode, the number of data losses that each group has had. */
   readonly lossGenerations: readonly number[];
-  /** Empty until the cluster is founded. */
+  /** The cluster id, which is empty until the cluster is founded. */
   readonly clusterId: string;
 }
 
-/** The map as the plane has applied it; without groups in raft mode, and until they have been created. */
+/** Returns the map as the plane has applied it. It has no groups in raft mode, or before they are created. */
 export function mapOf({ map, appliedIndex }: DataPlane): MapReport {
   return reportMap(map ?? EMPTY_MAP, map === undefined ? 0 : appliedIndex);
 }
@@ -54,14 +59,14 @@ export function topologyOf(
   };
 }
 
-/** Client address of the node that decides the writes to `key`; empty while none is known. */
+/** Returns the client address of the node that decides writes to `key`, or an empty string while none is known. */
 export function leaderOfKey({ leader, k, primaries }: Topology, key: Uint8Array): string {
   if (k === 0 || primaries.length === 0) return leader;
   const { group, position } = partitionOfSlot(slotOf(key), primaries.length / k, k);
   return primaries[group * k + position] ?? '';
 }
 
-/** Where requests should go, told to whoever listens each time that it changes. */
+/** Notifies listeners whenever the topology changes. */
 export class TopologyUpdates {
   private readonly read: () => Topology;
   private readonly listeners = new Set<() => void>();
@@ -75,13 +80,13 @@ export class TopologyUpdates {
     return this.read();
   }
 
-  /** Calls `listener` after each change, until the function that it returns is called. */
+  /** Calls `listener` after each change, until the returned function is called. */
   listen(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
 
-  /** What the topology is read from has changed, and it may have as well. */
+  /** Notifies the listeners if the topology has changed. Call it whenever the topology's inputs change. */
   maybePublish(): void {
     const { leader, nodes, k, primaries, lossGenerations, clusterId } = this.read();
     const published = [clusterId, leader, ...nodes, k, ...primaries, ...lossGenerations].join(' ');

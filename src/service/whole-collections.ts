@@ -1,4 +1,7 @@
-/** Collections of any size as those read and write them who copy them: in requests that leave others their turn. */
+/**
+ * This module reads and writes collections of any size for callers that copy them, in requests small enough to let
+ * other work run.
+ */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Collection } from '../store/collection.js';
@@ -8,11 +11,11 @@ import { pageIn } from '../store/hashes/hash-answers.js';
 import type { GetRequest, KvReply } from '../store/requests.js';
 
 const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
-/** Each may be in a bucket of its own. */
+/** The maximum number of fields per chunk. Each may be in a different bucket. */
 const CHUNK_FIELDS = 600;
 const MOST_TRIES = 3;
 
-/** What one change takes, at most, each. */
+/** Splits fields into chunks that each fit in one change. */
 export function* chunksOf(fields: Iterable<Field>): Generator<readonly Field[]> {
   let chunk: Field[] = [];
   let bytes = 0;
@@ -28,8 +31,9 @@ export function* chunksOf(fields: Iterable<Field>): Generator<readonly Field[]> 
 }
 
 /**
- * The fields of one that is too large for an answer, and the version that it had at first; none if it has ended. Of hashes and sets each field is as it was
- * at some moment. The pages of an order belong together: it is read again if it changes meanwhile, and in the end refused with OVERLOADED.
+ * Reads a collection that is too large for one reply. Returns its fields and its initial version, or no fields if it no
+ * longer exists. For hashes and sets, each field has the value that it had at some moment. The pages of an ordered
+ * collection must be consistent, so it is reread if it changes meanwhile, and is eventually refused with OVERLOADED.
  */
 export async function readInPages(
   ask: (request: GetRequest) => Promise<KvReply>,

@@ -1,10 +1,10 @@
 /**
- * Kinds of collections. All are stored as hashes are; what their fields mean is the business of those who make commands of them (redis/collections/).
- * Whoever asks for one kind is refused another.
+ * This module defines the kinds of collections. All are stored like hashes, and the commands built on them
+ * (redis/collections/) define what their fields mean. A request for one kind is refused on a key of another kind.
  */
 import { assert } from '../base/assert.js';
 
-/** Position is the number in records, logs and messages: none is ever changed. */
+/** The kinds. Their indexes are their numbers in records, logs and messages, and must never change. */
 export const COLLECTIONS = ['hash', 'set', 'zset', 'list', 'stream'] as const;
 export type Collection = (typeof COLLECTIONS)[number];
 

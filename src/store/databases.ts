@@ -1,21 +1,22 @@
 /**
- * The sixteen databases of Redis' clients, in one store. A key of database 0 is stored as it is, one of another behind a mark of five bytes that no
- * text begins with. Everything else takes it for a part of the key.
+ * This module maps the sixteen Redis databases onto one store. A key of database 0 is stored as it is. A key of another
+ * database is prefixed with a five-byte mark that no text starts with. All other code treats the mark as part of the
+ * key.
  *
  *   databases 1 to 7     0xff 0xdb number CRC-16(2 bytes)     the checksum of the mark is 0: the slot is that of the name alone
  *   databases 8 to 15    0xff 0xdb { letter }                 a hash tag: all keys of a database are in one slot
  *
- * So slots are computed as those of any key (cluster/slots.ts), by clients and earlier releases too. A binary key of database 0 that begins with a mark
- * belongs to that database: one in 70 thousand million does.
+ * Slots are therefore computed as for any key (cluster/slots.ts), also by clients and earlier releases. A binary key of
+ * database 0 that starts with a mark belongs to the marked database, which is true of one in 70 billion.
  */
 import { concatBytes, fromLatin1 } from '../base/bytes.js';
 
 export const DATABASES = 16;
-/** In place of a number, where all are meant. */
+/** The database number that stands for all databases. */
 export const ALL_DATABASES = DATABASES;
-/** From here on the keys of a database are together in ecc mode as well. */
+/** The first database whose keys are all in the same hash slot, even in ecc mode. */
 export const FIRST_TOGETHER = 8;
-/** What the name of a marked key may be looked for by, before anything else is. */
+/** The first byte of every mark, which serves as a quick test for a marked key. */
 export const MARK_BYTE = 0xff;
 
 const SECOND_BYTE = 0xdb;
@@ -23,11 +24,11 @@ const MARK_BYTES = 5;
 
 const spread = (number: number, high: number, low: number): Uint8Array =>
   Uint8Array.of(MARK_BYTE, SECOND_BYTE, number, high, low);
-/** By letters whose slots are far apart, so that the databases are led by different nodes. */
+/** Builds a mark with a hash tag. The letters' slots are far apart, so that the databases have different primaries. */
 const together = (letter: string): Uint8Array =>
   Uint8Array.of(MARK_BYTE, SECOND_BYTE, 0x7b, letter.charCodeAt(0), 0x7d);
 
-/** By number; that of database 0 is empty. */
+/** The marks by database number. That of database 0 is empty. */
 const MARKS: readonly Uint8Array[] = [
   new Uint8Array(0),
   spread(1, 0x16, 0x9f),
@@ -40,41 +41,41 @@ const MARKS: readonly Uint8Array[] = [
   ...Array.from('&$#!HWIV', together),
 ];
 
-/** What the keys of a database begin with. */
+/** Returns the prefix of a database's keys. */
 export function markOf(database: number): Uint8Array {
   const mark = MARKS[database];
   if (mark === undefined) throw new RangeError(`there is no database ${database}`);
   return mark;
 }
 
-/** The key under which a store has that name of that database. */
+/** Returns the stored key for a name in a database. */
 export function keyIn(database: number, name: Uint8Array): Uint8Array {
   return database === 0 ? name : concatBytes([markOf(database), name]);
 }
 
-/** Whose key it is. */
+/** Returns the database that a key belongs to. */
 export function databaseOf(key: Uint8Array): number {
   if (key[0] !== MARK_BYTE || key[1] !== SECOND_BYTE) return 0;
   const number = MARKS.findIndex((mark) => mark.length > 0 && mark.every((byte, i) => key[i] === byte));
   return Math.max(0, number);
 }
 
-/** The name by which clients know a key. A view. */
+/** Returns a view of the name by which clients know a key. */
 export function nameOf(key: Uint8Array): Uint8Array {
   return databaseOf(key) === 0 ? key : key.subarray(MARK_BYTES);
 }
 
-/** A key as people are shown it who look at all databases. */
+/** Formats a key for displays that span all databases. */
 export function shownName(key: Uint8Array): Uint8Array {
   const database = databaseOf(key);
   return database === 0 ? key : concatBytes([nameOf(key), fromLatin1(` (database ${database})`)]);
 }
 
-/** How many keys the databases 1 to 15 have, in order; empty while none has any. */
+/** The key counts of databases 1 to 15, in order. The list is empty while none of them has keys. */
 export type MarkedCounts = readonly number[];
 export const NONE_MARKED: MarkedCounts = [];
 
-/** @param change 1 or -1 */
+/** @param change Either 1 or -1. */
 export function recounted(counts: MarkedCounts, key: Uint8Array, change: number): MarkedCounts {
   const database = databaseOf(key);
   if (database === 0) return counts;

@@ -1,9 +1,11 @@
 /**
- * What a request does to a store of segments and how it is answered, in both modes: in raft mode each replica decides it as it stands in
- * the log, in ecc mode the primary decides it on its newest state and logs what came of it. The rules are in the file of each command
- * (commands/); here is what they find and change.
+ * This module executes requests on a segment store and produces their replies, in both modes. In raft mode, each
+ * replica executes the request from the log. In ecc mode, the primary executes it on its newest state and logs the
+ * result. Each command's rules are in its own file (commands/); this module provides the state that they read and
+ * change.
  *
- * Time is the store's clock: whoever writes moves it on first. Nothing here waits: what has to be at hand, is (segments-needed.ts).
+ * Time is the store's clock, which a writer advances first. Nothing here waits: the required segments must already be
+ * local (segments-needed.ts).
  */
 import { assertNever } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
@@ -35,17 +37,20 @@ import type { SegmentStore } from './segments/segment-store.js';
 import type { FragmentRun } from './segments/values.js';
 
 export interface DecisionDeps {
-  /** The store now: it may be replaced between two calls. */
+  /** Returns the current store, which may be replaced between two calls. */
   readonly segments: () => SegmentStore;
-  /** The version that the next value of `key` takes, larger than all before. May be asked for in vain. */
+  /**
+   * Returns the version for the next value of `key`, which is larger than all earlier ones. The version may end up
+   * unused.
+   */
   readonly nextVersion: (key: Uint8Array) => number;
-  /** A value has taken that version. */
+  /** Called when a value has been written with that version. */
   readonly onWritten?: (version: number) => void;
-  /** A get has found the value that `segments().entry` describes. */
+  /** Called when a get has found the value that `segments().entry` describes. */
   readonly onHit?: () => void;
   /**
-   * A write that finds a value whose time is over removes it, so that its answer waits for the removal (I2). In raft mode the log's
-   * time decides what is over, and replicas need no removal to agree.
+   * Whether a write that finds an expired value removes it, so that its reply waits for the removal (I2). In raft mode
+   * the log time decides what has expired, and replicas agree without a removal.
    */
   readonly removesExpired?: boolean;
 }
@@ -57,7 +62,10 @@ export class KvDecisions implements Keyspace {
     this.deps = deps;
   }
 
-  /** Decides on the newest value of the key and carries it out. What cannot be is answered as a rejection, and changes no value. */
+  /**
+   * Executes a write on the key's newest value. A write that cannot be applied returns a rejection and changes no
+   * value.
+   */
   write(request: KeyWrite): WriteReply {
     return this.attempt(() => {
       this.dropExpired(request.key);
@@ -75,8 +83,8 @@ export class KvDecisions implements Keyspace {
   }
 
   /**
-   * As `write`, of a request whose value is that of `run` instead of its own, which is empty. The run is over then, whatever the answer;
-   * for an append all its bytes have to be here.
+   * Like `write`, for a request whose own value is empty and is supplied by `run`. The run is consumed whatever the
+   * reply is. For an append, all its bytes must be local.
    */
   finish(run: FragmentRun, request: ValueWrite): WriteReply {
     const { segments } = this;
@@ -110,7 +118,10 @@ export class KvDecisions implements Keyspace {
     };
   }
 
-  /** @param nowMs tells the time left; what exists is decided by the store's clock. Everything in the reply is the caller's. */
+  /**
+   * Executes a read. The caller owns everything in the reply.
+   * @param nowMs The time from which the remaining TTL is computed. The store's clock decides which keys exist.
+   */
   read(request: ReadRequest, nowMs: number): ReadReply {
     switch (request.type) {
       case 'get':
@@ -127,8 +138,8 @@ export class KvDecisions implements Keyspace {
   }
 
   /**
-   * Removes the value of `key` if its time is over. False if it is not, or there is none. A change as any write: in ecc mode a read
-   * that would answer a miss because of the time makes it first (I2).
+   * Removes the value of `key` if it has expired. Returns false if it has not, or there is none. This is a change like
+   * any write: in ecc mode, a read that would miss because of expiry performs it first (I2).
    */
   removeIfOver(key: Uint8Array): boolean {
     const { segments } = this;
@@ -139,8 +150,8 @@ export class KvDecisions implements Keyspace {
   }
 
   /**
-   * Whether a part of a hash that the request is about was lost with its segment, in ecc mode. Then the hash does not exist, and whoever comes upon that ends it
-   * before it is answered, as with a value whose time is over.
+   * Returns whether a part of a hash that the request needs was lost with its segment, in ecc mode. The hash then does
+   * not exist, and the request that discovers this deletes it before replying, as with an expired value.
    */
   isAboutLost(request: KeyRequest): boolean {
     if (request.type !== 'get' || request.hash === undefined) return false;
@@ -183,7 +194,7 @@ export class KvDecisions implements Keyspace {
     this.deps.onHit?.();
   }
 
-  /** What the key has now; `segments.entry` then describes it. */
+  /** Returns the key's current state, which `segments.entry` then describes. */
   find(key: Uint8Array): Present | undefined {
     const { segments } = this;
     if (segments.lookUp(key, segments.clockMs) !== 'hit') return undefined;
@@ -197,7 +208,7 @@ export class KvDecisions implements Keyspace {
     return present;
   }
 
-  /** Returns the version of the new value. */
+  /** Stores a value and returns its version. */
   put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isPacked = false): number {
     const version = this.deps.nextVersion(key);
     this.segments.set(key, value, version, this.timeMs, storedExpiry(expiresAtMs), undefined, isPacked);
@@ -239,33 +250,34 @@ export function isRejection(code: string): code is Rejection['code'] {
   return code === 'STORE_FULL' || code === 'KEY_TOO_LARGE' || code === 'VALUE_TOO_LARGE' || code === 'WRONG_TYPE';
 }
 
-/** The oldest are forgotten first. About 4 MB. */
+/** The maximum number of recorded misses, about 4 MB. The oldest are forgotten first. */
 const MOST = 65_536;
 
-/** No value ever has it. */
+/** A condition on a version that no value ever has. */
 const NO_VERSION = { type: 'version', version: Number.MAX_SAFE_INTEGER } as const;
 
 /**
- * Keys that somebody has not found and computes a value for, so that what others write to them meanwhile is not followed by what is older
- * (memcached calls it a lease). Whoever decides on a key's writes, the primary of its partition or the leader in raft mode, notes a miss
- * when he is asked to, and forgets it with the next write to the key, whatever that does. A value that is stored on condition of its miss is
- * stored only while that is known: in doubt it is not.
+ * Records the keys that a client has missed and is computing a value for, so that its stale result cannot overwrite
+ * what others write meanwhile (memcached calls this a lease). The node that decides a key's writes, which is the
+ * partition's primary or the leader in raft mode, records a miss on request and forgets it on the next write to the
+ * key, whatever that write does. A value that is conditional on its miss is stored only while the miss is still known;
+ * in doubt it is not stored.
  *
- * So nothing of it needs to be replicated. A later primary knows no misses, and takes none of an earlier one for his own: each carries the
- * epoch or term in which it was noted.
+ * None of this needs to be replicated. A later primary knows no misses and never mistakes an earlier primary's for its
+ * own, because each carries the epoch or term in which it was recorded.
  */
 export class NotedMisses {
   readonly era: number;
-  /** By the key's hash: keys that share one are noted and forgotten together. */
+  /** The noted misses by key hash. Keys that share a hash are noted and forgotten together. */
   private readonly numbers = new Map<number, number>();
   private lastNumber = 0;
 
-  /** @param era differs for each primaryship or leadership */
+  /** @param era A number that differs for each tenure of a primary or leader. */
   constructor(era: number) {
     this.era = era;
   }
 
-  /** `reply` to `request`, with the miss in it if one was to be noted. */
+  /** Returns `reply`, adding the miss if `request` asked for one to be recorded. */
   answer(request: ReadRequest, reply: ReadReply): ReadReply {
     const isMiss = request.type === 'get' && request.notesMiss === true && reply.type === 'get' && reply.value === null;
     return isMiss ? { ...reply, miss: this.note(request.key) } : reply;
@@ -282,7 +294,10 @@ export class NotedMisses {
     return this.nameOf(number);
   }
 
-  /** To be called with each write in the order in which they are decided. @returns what to decide in its place: it depends on no miss */
+  /**
+   * Resolves a write's miss condition. Call it for each write, in the order in which they are decided.
+   * @returns The write to execute instead, which depends on no miss.
+   */
   settle<Write extends WriteRequest | KeyRequest>(write: Write): Write {
     if (write.type === 'set' && write.condition.type === 'absent' && write.condition.miss !== undefined) {
       const number = this.numbers.get(hashOf(write.key));
@@ -299,7 +314,7 @@ export class NotedMisses {
     return write;
   }
 
-  /** The key is written to. */
+  /** Forgets the key's miss because the key is being written. */
   forget(key: Uint8Array): void {
     if (this.numbers.size > 0) this.numbers.delete(hashOf(key));
   }
@@ -316,7 +331,7 @@ export class NotedMisses {
   }
 }
 
-/** FNV-1a. */
+/** Returns the FNV-1a hash of a key. */
 function hashOf(key: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);

@@ -1,18 +1,18 @@
-/** Values that are numbers: decimal fractions, and 64-bit integers behind them. */
+/** This module handles numeric values: first decimal fractions, then 64-bit integers. */
 import { fromLatin1, toLatin1 } from '../base/bytes.js';
 
-/** Sums of decimal fractions as people write them, exact to 17 places: 1 - 1.1 is -0.1, not -0.10000000000000009. */
+/** The number of decimal places to which sums are exact, so that 1 - 1.1 is -0.1 and not -0.10000000000000009. */
 const PLACES = 17;
 const UNIT = 10n ** BigInt(PLACES);
-/** As far as the numbers of other systems reach. */
+/** The maximum exponent, which matches the range of numbers in other systems. */
 const MAX_EXPONENT = 308;
-/** As Redis has it; time to read a number grows faster than its length. */
+/** The maximum length of a number, as in Redis. Parsing time grows faster than linearly with the length. */
 export const MAX_LENGTH = 5 * 1024;
-/** Behind all numbers, in units. */
+/** The exclusive upper bound of all numbers, in units. */
 const END = 10n ** BigInt(MAX_EXPONENT + 1 + PLACES);
 const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,4}))?$/i;
 
-/** In units of 10^-17, the rest rounded; undefined for what is not a number. */
+/** Parses a decimal into units of 10^-17, rounding the rest. Returns undefined if the text is not a number. */
 export function parseDecimal(text: string): bigint | undefined {
   if (text.length > MAX_LENGTH) return undefined;
   const [, sign, whole = '', fraction = '', exponentText = '0'] = DECIMAL.exec(text) ?? [];
@@ -42,9 +42,9 @@ const LONGEST = 20;
 const CANONICAL = /^(0|-?[1-9][0-9]*)$/;
 
 /**
- * Values that increment works on: decimal text of a 64-bit signed integer, written exactly as we would write it.
+ * Decodes a value that increment works on: the canonical decimal text of a signed 64-bit integer.
  *
- * The integer, or undefined when `value` is not one, has leading zeros or signs, or is beyond 64 bits.
+ * Returns undefined if `value` is not an integer, has leading zeros or a redundant sign, or exceeds 64 bits.
  */
 export function decodeInteger(value: Uint8Array): bigint | undefined {
   if (value.length === 0 || value.length > LONGEST) return undefined;

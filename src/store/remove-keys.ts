@@ -1,6 +1,7 @@
 /**
- * Ends the values of a store a few at a time, in tag order: a flush that lies in a log as many small entries. Keys that are
- * written meanwhile ahead of where it stands go as well, those behind it stay; each was written while the flush was under way.
+ * This module deletes a store's values a few at a time in tag order, so that a flush is logged as many small entries.
+ * Keys written meanwhile ahead of its position are deleted too, and those behind it stay; both were written while the
+ * flush was in progress.
  */
 import { ALL_DATABASES, databaseOf } from './databases.js';
 import { IndexCursor } from './index/hash-index.js';
@@ -11,16 +12,16 @@ import { neededFor } from './segments-needed.js';
 
 export interface RemovedKeys {
   readonly removed: number;
-  /** Where to go on; undefined when no key is left from there on. */
+  /** The tag at which to continue, or undefined if no key is left. */
   readonly nextTag: number | undefined;
-  /** Segments without their bytes (ecc mode) that are needed to go on. */
+  /** The non-local segments (ecc mode) that are needed to continue. */
   readonly missing: readonly number[];
 }
 
-/** What is looked at for each key that may be removed: others may be between those of a database. */
+/** The index entries examined per key that may be removed, since other databases' keys may lie in between. */
 const LOOKS_A_KEY = 16;
 
-/** Removes up to `limit` keys of a database with tags from `fromTag` on, or of all. */
+/** Removes up to `limit` keys with tags from `fromTag` on, from one database or from all. */
 export function removeKeys(store: SegmentStore, fromTag: number, limit: number, database = ALL_DATABASES): RemovedKeys {
   const { partition, values } = store;
   const record = new RecordView();
@@ -42,7 +43,7 @@ export function removeKeys(store: SegmentStore, fromTag: number, limit: number, 
 
 interface FoundKeys {
   readonly keys: readonly { readonly tag: number; readonly location: number }[];
-  /** Tag of the first entry that was not looked at. */
+  /** The tag of the first entry that was not examined. */
   readonly end: number | undefined;
   readonly missing: readonly number[];
 }

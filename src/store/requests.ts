@@ -1,7 +1,7 @@
 /**
- * What a client can ask of the cache and what it is told: one closed union each, shared by client library, doors,
- * router and store. Keys and values are byte strings; whoever makes a request hands its buffers over and does not write
- * to them again; buffers in a reply belong to the receiver.
+ * This module defines the cache's requests and replies, as one closed union each. The client library, the listeners,
+ * the router and the store share them. Keys and values are byte strings. The sender of a request hands its buffers over
+ * and must not modify them afterwards; the buffers in a reply belong to the receiver.
  */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -9,95 +9,113 @@ import type { MarkedCounts } from './databases.js';
 import type { Collection } from './collection.js';
 import type { Field } from './hashes/fields.js';
 
-/** What must hold, on the newest value of the key, for a write to happen. */
+/** The condition that must hold on the key's newest value for a write to happen. */
 export type Condition =
   | { readonly type: 'always' }
-  /** `miss`: what a get with `notesMiss` was told; nobody has written to the key since (kv-decisions.ts). Not in logs. */
+  /**
+   * `miss` is the token returned by a get with `notesMiss`. It requires that the key has not been written since
+   * (kv-decisions.ts). It never appears in logs.
+   */
   | { readonly type: 'absent'; readonly miss?: string }
   | { readonly type: 'present' }
   | { readonly type: 'version'; readonly version: number };
 
 export const ALWAYS: Condition = { type: 'always' };
 
-/** What happens to a key's time to live when its value is set. */
+/** What happens to a key's TTL when its value is set. */
 export type Lifetime =
   | { readonly type: 'forever' }
   | { readonly type: 'keep' }
-  /** `ttlMs` counts from the moment that the write is decided. 1..maxTtlMs. */
+  /** `ttlMs` counts from the moment that the write is decided, and is in the range 1..maxTtlMs. */
   | { readonly type: 'ttl'; readonly ttlMs: number }
-  /** A time, in ms since 1970. One that is over ends the key at once: there is none afterwards. */
+  /** An absolute time in ms since the Unix epoch. A time in the past deletes the key immediately. */
   | { readonly type: 'until'; readonly atMs: number };
 
 export const FOREVER: Lifetime = { type: 'forever' };
 
-/** On what a new time to live depends: on there being one, or on its being longer or shorter. A key without end lives longest. */
+/**
+ * The conditions on a new TTL: that the key has none or has one, or that the new one is longer or shorter. A key
+ * without a TTL counts as the longest-lived.
+ */
 export const LIFETIME_CONDITIONS = ['none', 'some', 'longer', 'shorter'] as const;
 export type LifetimeCondition = (typeof LIFETIME_CONDITIONS)[number];
 
-/** Of a value, both ends included; negative places count from its end, -1 is its last byte. */
+/** An inclusive byte range of a value. Negative offsets count from the end, so -1 is the last byte. */
 export interface ByteRange {
   readonly first: number;
   readonly last: number;
 }
 
-/** What is asked of a hash; hashes/hash-answers.ts says how it is answered in the bytes of a value. */
+/** A query on a hash. hashes/hash-answers.ts defines how its reply is encoded as a value. */
 export type FieldQuery = (
   | { readonly type: 'fields'; readonly names: readonly Uint8Array[] }
   | { readonly type: 'all' }
-  /** Whatever the key holds, as it is: a string as well. */
+  /** Returns whatever the key holds, including a string. */
   | { readonly type: 'any' }
-  /** About `limit` fields from a place on: 0 at first, then what the answer before has named. */
+  /** Returns about `limit` fields from a cursor, which is 0 at first and then taken from the previous reply. */
   | { readonly type: 'page'; readonly from: number; readonly limit: number }
-  /** Some fields that lie together; answered as `all`. At a place at random they are a fair sample. */
+  /** Returns some adjacent fields, in the same form as `all`. From a random position they are a fair sample. */
   | { readonly type: 'some'; readonly at: number }
 ) &
   OfCollection;
 
-/** A hash if left out. */
+/** The kind of collection that a request is for; a hash by default. */
 interface OfCollection {
   readonly of?: Collection;
 }
 
-/** What is changed of a hash, or of a new one. Its time to live stays; without fields it ends. */
+/** A change to an existing or new hash. The hash keeps its TTL, and is deleted when it has no fields. */
 export type HashChange =
-  /** `onlyNew`: a field that is there keeps its value. */
+  /** Sets fields. With `onlyNew`, an existing field keeps its value. */
   (
     | { readonly type: 'set'; readonly fields: readonly Field[]; readonly onlyNew?: true }
     | { readonly type: 'remove'; readonly names: readonly Uint8Array[] }
-    /** As the requests `increment` and `add` do with a value. */
+    /** These change a field as the requests `increment` and `add` change a value. */
     | { readonly type: 'increment'; readonly name: Uint8Array; readonly delta: bigint }
     | { readonly type: 'add'; readonly name: Uint8Array; readonly delta: string }
-    /** Sets `fields` and removes `names` of a collection that is there. None begins with it: some pages of one that was just evicted would be nonsense. */
+    /**
+     * Sets `fields` and removes `names` in an existing collection. It never creates one, because a few pages of a
+     * collection that was just evicted would be meaningless.
+     */
     | { readonly type: 'edit'; readonly fields: readonly Field[]; readonly names: readonly Uint8Array[] }
-    /** The key gets the collection of `from`, which ends, in place of what it has. Like `edit` it comes of drafts only (transaction-overlay.ts), never from clients. */
+    /**
+     * Replaces the key's value with the collection at `from`, which is deleted. Like `edit`, it comes only from
+     * overlays (transaction-overlay.ts), never from clients.
+     */
     | { readonly type: 'rename'; readonly from: Uint8Array }
   ) &
     OfCollection;
 
-/** A key as somebody has seen it. */
+/** The state of a key as a client or script has seen it. */
 export interface SeenKey {
   readonly key: Uint8Array;
-  /** 0: it did not exist. */
+  /** The version, or 0 if the key did not exist. */
   readonly version: number;
-  /** When it was to end, in ms since 1970; null: never. */
+  /** The expiry time in ms since 1970, or null if there was none. */
   readonly expiresAtMs: number | null;
 }
 
-/** A program that decides, where a transaction is carried out, of which requests it is made (store/scripts.ts). */
+/**
+ * A program that runs where a transaction is executed, and determines the requests that it consists of
+ * (store/scripts.ts).
+ */
 export interface Script {
   readonly program: Uint8Array;
-  /** It may not write. */
+  /** Whether the script is forbidden to write. */
   readonly readsOnly: boolean;
 }
 
-/** Redis' letters: any type, strings, lists, sets, hashes, sorted sets, streams; expired, evicted, new. */
+/**
+ * The Redis flag letters of event classes: generic, string, list, set, hash, sorted set, stream, expired, evicted and
+ * new.
+ */
 export type EventClass = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 't' | 'x' | 'e' | 'n';
 
-/** Something that has happened to a key (watch/key-events.ts). */
+/** A keyspace event (watch/key-events.ts). */
 export interface KeyEvent {
   readonly of: EventClass;
   readonly name: string;
-  /** As the store has it. */
+  /** The key in its stored form. */
   readonly key: Uint8Array;
 }
 
@@ -106,14 +124,17 @@ export type WriteRequest =
       readonly type: 'set';
       readonly key: Uint8Array;
       readonly value: Uint8Array;
-      /** The value is as compression/value-packer.ts has made it. Where it is decided only, and in logs: not from clients, nor between nodes. */
+      /**
+       * The value has been compressed by compression/value-packer.ts. This occurs only at the deciding node and in
+       * logs, never from clients or between nodes.
+       */
       readonly isPacked?: true;
       readonly lifetime: Lifetime;
       readonly condition: Condition;
       readonly returnOld: boolean;
     }
   | { readonly type: 'delete'; readonly key: Uint8Array; readonly condition: Condition; readonly returnOld?: true }
-  /** `lifetime` says what the key's time to live becomes, if all of `conditions` hold. */
+  /** Sets the key's TTL to `lifetime` if all `conditions` hold. */
   | {
       readonly type: 'expire';
       readonly key: Uint8Array;
@@ -121,117 +142,136 @@ export type WriteRequest =
       readonly conditions?: readonly LifetimeCondition[];
       readonly returnValue?: true;
     }
-  /** The value is a decimal 64-bit signed integer. A missing key counts as 0 and keeps no time to live. */
+  /** The value is a decimal 64-bit signed integer. A missing key counts as 0 and gets no TTL. */
   | { readonly type: 'increment'; readonly key: Uint8Array; readonly delta: bigint }
-  /** The same for decimal fractions (number-values.ts), in text as people write them. */
+  /** Works like `increment`, for decimal fractions in ordinary text notation (number-values.ts). */
   | { readonly type: 'add'; readonly key: Uint8Array; readonly delta: string }
   | { readonly type: 'append'; readonly key: Uint8Array; readonly value: Uint8Array }
-  /** Writes `value` over what stands at `offset`; bytes that are missing before it become 0. */
+  /** Writes `value` at `offset`. Any gap before it is filled with zero bytes. */
   | { readonly type: 'overwrite'; readonly key: Uint8Array; readonly offset: number; readonly value: Uint8Array }
   | { readonly type: 'change-hash'; readonly key: Uint8Array; readonly change: HashChange }
   /**
-   * All of `requests` at once, in their order, if all of `unchanged` are still as they were seen; for keys of one slot. Nobody sees a part of it,
-   * whatever fails. A request that is refused for what its value is leaves the others in force.
+   * Executes `requests` atomically and in order if all keys in `unchanged` are still as they were seen. The keys must
+   * be in the same hash slot. No partial result is ever visible, whatever fails. A request that is rejected because of
+   * its key's value does not undo the others.
    */
   | {
       readonly type: 'transaction';
-      /** One of the keys: by it the transaction is taken to its place. */
+      /** One of the keys, by which the transaction is routed. */
       readonly key: Uint8Array;
       readonly unchanged: readonly SeenKey[];
       readonly requests: readonly KeyRequest[];
-      /** Stands for `requests`, which are gets of the keys that it may use. Not in logs. */
+      /**
+       * A script that takes the place of `requests`, which are then gets of the keys that it may use. It never appears
+       * in logs.
+       */
       readonly script?: Script;
-      /** In the log of raft mode: nothing is done unless it is the first write of the entry with this index. Of long scripts only. */
+      /**
+       * In the log of raft mode, the transaction does nothing unless it is the first write of the entry with this
+       * index. Only long scripts use it.
+       */
       readonly atIndex?: number;
-      /** With `atIndex`: keys that go if it is carried out, behind `requests` (last-deletes.ts). */
+      /** With `atIndex`, the keys to delete after `requests` if the transaction is executed (last-deletes.ts). */
       readonly lastDeletes?: Uint8Array;
-      /** The writes of a consumer, which may exceed the memory limit by a bounded reserve. Set where a script has run; never by clients. */
+      /**
+       * Marks the writes of a consumer, which may exceed the memory limit by a bounded reserve. It is set where a
+       * script has run, never by clients.
+       */
       readonly mayUseReserve?: true;
-      /** What the script has done whose writes these are. Where it is decided only: not in logs, nor between nodes. */
+      /**
+       * The events of the script that produced these writes. They exist only at the deciding node, never in logs or
+       * between nodes.
+       */
       readonly events?: readonly KeyEvent[];
     }
   /**
-   * `partition`: only that one; between nodes of ecc mode (ecc-router.ts). `database`: of Redis' clients (databases.ts); 0 if it is left out. `fromTag`: in
-   * raft mode, where to go on with what is too much for one step.
+   * `partition` restricts the flush to one partition, between nodes in ecc mode (ecc-router.ts). `database` is the
+   * Redis database (databases.ts), 0 by default. `fromTag` is where a multi-step flush continues in raft mode.
    */
   | { readonly type: 'flush'; readonly partition?: number; readonly database?: number; readonly fromTag?: number };
 
 export type ReadRequest =
-  /** `pin`: a large value may be answered by `pinned`, for a caller that releases it. */
+  /** Reads a value. With `pin`, a large value may be returned as `pinned`, which the caller must release. */
   | {
       readonly type: 'get';
       readonly key: Uint8Array;
       readonly pin?: true;
       readonly range?: ByteRange;
-      /** The key holds a hash. Not together with the others. */
+      /** A query on the hash that the key holds. It cannot be combined with the other options. */
       readonly hash?: FieldQuery;
-      /** A missing key is answered with a `miss`, on which a set can depend. */
+      /** Requests that the reply for a missing key include a `miss`, on which a set can depend. */
       readonly notesMiss?: true;
     }
   | { readonly type: 'inspect'; readonly key: Uint8Array }
   | {
       readonly type: 'scan';
-      /** With the mark of a database for keys of that one (databases.ts). */
+      /** The key prefix, which includes a database's mark to scan that database (databases.ts). */
       readonly prefix: Uint8Array;
-      /** Empty for the first page, then the cursor of the page before. Opaque. */
+      /** The opaque cursor of the previous page, or empty for the first page. */
       readonly cursor: Uint8Array;
-      /** 1..maxScanPage. */
+      /** The maximum number of keys, 1..maxScanPage. */
       readonly limit: number;
       readonly withValues: boolean;
-      /** Entries of hashes say so; with values, they come as well, and their value is that of `all` fields. Else values are those of strings. */
+      /**
+       * Requests that hashes be flagged. With values, hashes are returned too, with `all` their fields as the value.
+       * Without this option, values are returned only for strings.
+       */
       readonly withHashes?: true;
-      /** Only that one; the cursor is that of its store (ecc-router.ts). */
+      /** Restricts the scan to this partition. The cursor is then that of its store (ecc-router.ts). */
       readonly partition?: number;
     }
   | { readonly type: 'count'; readonly partition?: number };
 
 export type KvRequest = ReadRequest | WriteRequest;
 
-/** A write to keys that it names. */
+/** A write that names its keys. */
 export type KeyWrite = Exclude<WriteRequest, { readonly type: 'flush' }>;
 
-/** What a transaction is made of. */
+/** A request that can be part of a transaction. */
 export type KeyRequest = Exclude<Extract<KvRequest, { readonly key: Uint8Array }>, { readonly type: 'transaction' }>;
 
 export type WriteReply =
   | {
       readonly type: 'set';
-      /** False when the condition did not hold. */
+      /** Whether the write happened. It is false if the condition did not hold. */
       readonly applied: boolean;
-      /** Version that the key has now, 0 when it does not exist. */
+      /** The key's current version, or 0 if it does not exist. */
       readonly version: number;
-      /** The value before, null when there was none or it was not asked for. */
+      /** The previous value, or null if there was none or it was not requested. */
       readonly old: Uint8Array | null;
     }
-  /** `old`: the value that was deleted, null if there was none; only if it was asked for. */
+  /** `old` is the deleted value, or null if there was none. It is present only if requested. */
   | { readonly type: 'delete'; readonly deleted: boolean; readonly old?: Uint8Array | null }
   | {
       readonly type: 'expire';
       readonly changed: boolean;
-      /** The key exists and all conditions hold: it ends as was asked, or did so before. */
+      /** Whether the key exists and all conditions hold, so that it now has, or already had, the requested expiry. */
       readonly applied: boolean;
-      /** Null if the key does not exist; only if it was asked for. */
+      /** The value, present only if it was requested. It is null if the key does not exist. */
       readonly value?: Uint8Array | null;
     }
   | { readonly type: 'increment'; readonly value: bigint; readonly version: number }
   | { readonly type: 'add'; readonly value: string; readonly version: number }
   | { readonly type: 'append'; readonly valueBytes: number; readonly version: number }
   | { readonly type: 'overwrite'; readonly valueBytes: number; readonly version: number }
-  /** `count`: of the fields that are new, or gone. `value`: the sum as text, null if none was asked for. `version`: 0 when the hash does not exist. */
+  /**
+   * `count` is the number of fields added or removed. `value` is the sum as text, or null if none was requested.
+   * `version` is 0 if the hash does not exist.
+   */
   | {
       readonly type: 'change-hash';
       readonly count: number;
       readonly value: Uint8Array | null;
       readonly version: number;
     }
-  /** `replies`: in the order of the requests; null when a key was not as it had been seen, and nothing is done. */
+  /** `replies` is in request order, or null if a key had changed, in which case nothing was executed. */
   | {
       readonly type: 'transaction';
       readonly replies: readonly KeyReply[] | null;
-      /** What the script has answered, if there was one. */
+      /** The script's reply, if there was a script. */
       readonly encodedReply?: Uint8Array;
     }
-  /** `nextTag`: in raft mode, where to go on; there are more. */
+  /** `nextTag` is set in raft mode if keys remain, and says where to continue. */
   | { readonly type: 'flush'; readonly removed: number; readonly nextTag?: number }
   | Rejection;
 
@@ -244,7 +284,10 @@ const REJECTIONS = [
   'WRONG_TYPE',
 ] as const;
 
-/** Decided, and nothing changed: the request asks for what cannot be, or there is no memory for it. */
+/**
+ * The reply to a request that was decided and changed nothing, because it asks for something impossible or there is no
+ * memory for it.
+ */
 export interface Rejection {
   readonly type: 'rejected';
   readonly code: (typeof REJECTIONS)[number];
@@ -255,7 +298,7 @@ export function rejected(code: Rejection['code'], message: string): Rejection {
   return { type: 'rejected', code, message };
 }
 
-/** How one request of a transaction failed, as another node has told. */
+/** Converts the failure of one request in a transaction, as another node reported it, to a rejection. */
 export function asRejection({ code, message }: DcacheError): Rejection {
   const isKnown = REJECTIONS.some((known) => known === code);
   return { type: 'rejected', code: isKnown ? (code as Rejection['code']) : 'INVALID_ARGUMENT', message };
@@ -263,31 +306,34 @@ export function asRejection({ code, message }: DcacheError): Rejection {
 
 export interface ScanEntry {
   readonly key: Uint8Array;
-  /** Empty unless values were asked for; also of a collection that is larger than a value may be, which is read page by page. */
+  /**
+   * The value. It is empty unless values were requested, and also for a collection above the value limit, which is read
+   * page by page.
+   */
   readonly value: Uint8Array;
   readonly version: number;
-  /** Time left in ms, null when the key lives for ever. */
+  /** The remaining TTL in ms, or null if the key never expires. */
   readonly ttlMs: number | null;
-  /** It is a collection. Only if it was asked for. */
+  /** Marks a collection. It is set only if that was requested. */
   readonly isHash?: true;
-  /** Which kind; left out: a hash. */
+  /** The kind of collection; a hash by default. */
   readonly of?: Collection;
 }
 
-/** A value without a copy of it, to be sent piece by piece. */
+/** A value that is referenced without copying, to be sent piece by piece. */
 export interface PinnedValue {
-  /** Together the value. They stay as they are until `release`, whatever is written meanwhile. */
+  /** The parts of the value. They stay unchanged until `release`, whatever is written meanwhile. */
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
-  /** To be called when the parts are not needed any more. Idempotent. */
+  /** Releases the parts once they are no longer needed. It is idempotent. */
   release(): void;
 }
 
 export type GetRequest = Extract<ReadRequest, { readonly type: 'get' }>;
 
 /**
- * The request, for a caller that takes a `pinned` answer. The usual one is written out: for each object that is spread V8 may make a shape of its
- * own, and whoever looks at it then is slow.
+ * Returns the request for a caller that accepts a `pinned` reply. The common case is an object literal, because V8 may
+ * give each spread object its own shape, which slows down the code that reads it.
  */
 export function pinning(request: GetRequest): GetRequest {
   const { key, range, hash, notesMiss } = request;
@@ -297,53 +343,53 @@ export function pinning(request: GetRequest): GetRequest {
 }
 
 export type ReadReply =
-  /** `value` is null when the key does not exist; `version` is 0 then. */
+  /** The reply to a get. If the key does not exist, `value` is null and `version` is 0. */
   | {
       readonly type: 'get';
       readonly value: Uint8Array | null;
       readonly version: number;
       readonly miss?: string;
-      /** Of a draft, to a question about no fields. */
+      /** Set by an overlay in the reply to a query for no fields. */
       readonly openCollections?: OpenCollectionCache;
     }
-  /** To a get with `pin`. Whoever has it releases the value, or hands it on (`releaseReply`). */
+  /** The reply to a get with `pin`. Its owner must release the value or pass it on (`releaseReply`). */
   | { readonly type: 'pinned'; readonly value: PinnedValue; readonly version: number }
   | {
       readonly type: 'inspect';
       readonly found: boolean;
       readonly version: number;
       readonly valueBytes: number;
-      /** Time left in ms, null when the key lives for ever. */
+      /** The remaining TTL in ms, or null if the key never expires. */
       readonly ttlMs: number | null;
-      /** When it ends, in ms since 1970. Null when it lives for ever. */
+      /** The expiry time in ms since 1970, or null if the key never expires. */
       readonly expiresAtMs: number | null;
-      /** How many fields it has; only of a collection. */
+      /** The number of fields, present only for a collection. */
       readonly fieldCount?: number;
-      /** Which kind; left out: a hash. */
+      /** The kind of collection; a hash by default. */
       readonly of?: Collection;
     }
   /** `cursor` is empty after the last page. */
   | { readonly type: 'scan'; readonly entries: readonly ScanEntry[]; readonly cursor: Uint8Array }
-  /** `marked`: those of other databases, which `keys` leaves out, if there are any. */
+  /** `marked` counts the keys of other databases, if there are any. `keys` excludes them. */
   | { readonly type: 'count'; readonly keys: number; readonly marked?: MarkedCounts }
   | Rejection;
 
-/** Where a command may leave what it has made of a collection in a draft, for the next one. */
+/** A cache in which a command may leave its decoded form of a collection in an overlay, for the next command. */
 export interface OpenCollectionCache {
-  /** Rises with each change of a field. */
+  /** A counter that increases with each change to a field. */
   readonly changeCount: number;
   opened: unknown;
 }
 
-/** What most gets are answered: a copy of the value. */
+/** The usual reply to a get, which holds a copy of the value. */
 export type GetReply = Extract<ReadReply, { readonly type: 'get' }>;
 
 export type KvReply = ReadReply | WriteReply;
 
-/** To a request of a transaction. */
+/** The reply to one request of a transaction. */
 export type KeyReply = Exclude<KvReply, { readonly type: 'pinned' | 'scan' | 'count' | 'flush' | 'transaction' }>;
 
-/** Nobody will send `reply`: lets go of what it holds. */
+/** Releases the resources of a reply that will not be sent. */
 export function releaseReply(reply: KvReply): void {
   if (reply.type === 'pinned') reply.value.release();
 }
@@ -360,7 +406,7 @@ export function isWrite(request: KvRequest): request is WriteRequest {
   }
 }
 
-/** Whether it is about a hash, which only newer nodes know. */
+/** Returns whether the request concerns a hash, which only newer nodes support. */
 export function isAboutHash(request: KvRequest): boolean {
   switch (request.type) {
     case 'change-hash':
@@ -376,7 +422,7 @@ export function isAboutHash(request: KvRequest): boolean {
   }
 }
 
-/** Whether it is about a collection that is no hash. */
+/** Returns whether the request concerns a collection other than a hash. */
 export function isAboutCollection(request: KvRequest): boolean {
   switch (request.type) {
     case 'change-hash':
@@ -390,10 +436,10 @@ export function isAboutCollection(request: KvRequest): boolean {
   }
 }
 
-/** What else each part of a transaction takes. */
+/** The overhead counted for each part of a transaction. */
 const PART_BYTES = 48;
 
-/** Of each field of a hash that is named. */
+/** The overhead counted for each named field of a hash. */
 const FIELD_BYTES = 8;
 
 function namesBytes(names: readonly Uint8Array[]): number {
@@ -421,7 +467,7 @@ function changeBytes(change: HashChange): number {
   }
 }
 
-/** Bytes of key and value that the request carries: what bounded queues count. */
+/** Returns the bytes of key and value that the request carries, which is what bounded queues count. */
 export function requestBytes(request: KvRequest): number {
   switch (request.type) {
     case 'set':
@@ -452,7 +498,7 @@ export function requestBytes(request: KvRequest): number {
   }
 }
 
-/** The value of a request that is large enough to travel in pieces. Borrowed. */
+/** Returns the request's value, borrowed, if it is large enough to be transferred in pieces. */
 export function largeValueOf(request: KvRequest): Uint8Array | undefined {
   if (request.type !== 'set' && request.type !== 'append' && request.type !== 'overwrite') return undefined;
   return request.value.length > LIMITS.largeValueBytes ? request.value : undefined;
@@ -463,14 +509,14 @@ export function isStorableKey(key: Uint8Array): boolean {
   return key.length >= 1 && key.length <= LIMITS.maxKeyBytes;
 }
 
-/** Throws KEY_TOO_LARGE. */
+/** Throws KEY_TOO_LARGE if the key is empty or too long. */
 export function checkKey(key: Uint8Array): void {
   if (key.length >= 1 && key.length <= LIMITS.maxKeyBytes) return;
   const what = key.length === 0 ? 'the key is empty' : `the key has ${key.length} bytes`;
   throw new DcacheError('KEY_TOO_LARGE', `${what}; a key has 1 to ${LIMITS.maxKeyBytes} bytes`);
 }
 
-/** Throws VALUE_TOO_LARGE. */
+/** Throws VALUE_TOO_LARGE if the size exceeds the value limit. */
 export function checkValueBytes(bytes: number): void {
   if (bytes <= LIMITS.maxValueBytes) return;
   throw new DcacheError(
@@ -479,30 +525,37 @@ export function checkValueBytes(bytes: number): void {
   );
 }
 
-/** Throws INVALID_ARGUMENT. @param what names the number */
+/**
+ * Throws INVALID_ARGUMENT unless the value is an integer in the given range.
+ * @param what The name of the number, for the message.
+ */
 export function checkWhole(what: string, value: number, low: number, high: number): void {
   if (Number.isSafeInteger(value) && value >= low && value <= high) return;
   throw invalid(`${what} is ${value}; it must be an integer from ${low} to ${high}`);
 }
 
-/** What keys, values and numbers must keep to, whichever command they belong to (commands/). */
+/** Returns the error for a key, value or number that breaks the rules that all commands share (commands/). */
 export function invalid(message: string): DcacheError {
   return new DcacheError('INVALID_ARGUMENT', message);
 }
 
 /**
- * Whoever asks a node something, and hears once what became of it. An object that is handed on, not a promise at every step: a request passes
- * many hands, and what they would keep for it is most of the garbage of a busy node.
+ * The issuer of a request, which is notified once of its outcome. One object is passed along instead of creating a
+ * promise at every step, because a request goes through many layers, and their per-request state would be most of a
+ * busy node's garbage.
  */
 export interface Caller<Reply = KvReply> {
   onReply(reply: Reply): void;
-  /** The error's `outcome` says whether the request may have had an effect. */
+  /** Reports a failure. The error's `outcome` says whether the request may have had an effect. */
   onFailure(error: DcacheError): void;
-  /** A write has its place in a log of this node: what is decided from now on comes after it. Not told by all ways. */
+  /**
+   * Reports that a write has its position in a log of this node, so that anything decided later is ordered after it.
+   * Not every path calls it.
+   */
   onPlaced?(): void;
 }
 
-/** What is said where a key holds a value of another kind than the request is about. */
+/** Returns the error for a key that holds a different type than the request expects. */
 export function wrongTypeError(held: Collection | undefined): DcacheError {
   const { code, message } = wrongType(held);
   return new DcacheError(code, message);
@@ -516,7 +569,7 @@ const TOLD: Readonly<Record<Collection, string>> = {
   stream: 'a stream: use a Redis client, with commands such as XRANGE and XADD',
 };
 
-/** @param held undefined: a string */
+/** @param held The kind of collection that the key holds, or undefined for a string. */
 export function wrongType(held: Collection | undefined): Rejection {
   const message = `the key holds ${held === undefined ? 'a string, not a hash' : TOLD[held]}`;
   return rejected('WRONG_TYPE', message);

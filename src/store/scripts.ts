@@ -1,4 +1,6 @@
-/** Scripts as those know them who decide requests. What they are written in is the business of redis/scripts/. */
+/**
+ * This module is the script engine's interface to the executors. The script language is implemented in redis/scripts/.
+ */
 import type { ReadKey } from './overlay/transaction-overlay.js';
 import { concatBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
@@ -10,7 +12,7 @@ export function isScripted(request: KvRequest): request is ScriptedTransaction {
   return request.type === 'transaction' && request.script !== undefined;
 }
 
-/** Stands before the program of a script that is to run in turns. From cluster version 5 on. */
+/** The prefix of the program of a time-sliced script, from cluster version 5 on. */
 const LONG_SIGN = 129;
 
 export function asLongProgram(program: Uint8Array): Uint8Array {
@@ -21,26 +23,35 @@ export function isLongScript(request: KvRequest): boolean {
   return isScripted(request) && request.script.program[0] === LONG_SIGN;
 }
 
-/** Of a node that was put together without them. */
+/** Returns the error of a node that was assembled without a script engine. */
 export function noScripts(): DcacheError {
   return new DcacheError('INVALID_ARGUMENT', 'this node cannot run scripts');
 }
 
 export interface ScriptAnswer {
-  /** For the client. */
+  /** The reply for the client. */
   readonly encodedReply: Uint8Array;
-  /** What it has done, for those who listen; left out while nobody does. */
+  /** The script's keyspace events. They are omitted while there are no subscribers. */
   readonly events?: readonly KeyEvent[];
-  /** The script has passed its bounds, and nothing of it may remain: what has run since `begin` has to run again without it. */
+  /**
+   * Whether the script exceeded its limits. None of its effects may remain, so everything since `begin` must run again
+   * without it.
+   */
   readonly isStopped: boolean;
-  /** Its writes are those of a consumer, and may use the memory reserve. From cluster version 7 on. */
+  /**
+   * Marks the script's writes as those of a consumer, which may use the memory reserve. It is used from cluster version
+   * 7 on.
+   */
   readonly mayUseReserve?: true;
 }
 
-/** A script has come to a key that it has built and that is not at hand yet. Nothing of it has happened; it runs again when the key is. */
+/**
+ * Signals that a script has accessed a dynamically built key that is not available yet. The script has had no effect,
+ * and runs again once the key is available.
+ */
 export class KeyNeeded extends Error {
   readonly key: Uint8Array;
-  /** What was asked of it. */
+  /** The request that was made on the key. */
   readonly part: KeyRequest;
 
   constructor(key: Uint8Array, part: KeyRequest = { type: 'inspect', key }) {
@@ -51,35 +62,51 @@ export class KeyNeeded extends Error {
 }
 
 /**
- * Is asked for each key that a script uses and has not declared. False: it lies elsewhere. Throws KeyNeeded.
- * @param key as the store has it
+ * Called for each undeclared key that a script uses. Returns false if the key belongs elsewhere, and may throw
+ * KeyNeeded.
+ * @param key The key in its stored form.
  */
 export type BuiltKeys = (key: Uint8Array) => boolean;
 
-/** A script that goes through so much that it takes many turns, on a draft of its own (docs/internals/replication.md, I27). */
+/**
+ * A script that processes so much that it runs in many time slices, on its own overlay (docs/internals/replication.md,
+ * I27).
+ */
 export interface LongScript {
-  /** Works for a few milliseconds. Undefined: there is more to do. Throws KeyNeeded. */
+  /** Runs for a few milliseconds. Returns undefined if there is more to do, and may throw KeyNeeded. */
   step(): ScriptAnswer | undefined;
-  /** A key has changed since the script has looked at it: it has to begin anew. */
+  /** Whether a key has changed since the script accessed it, so that the script must restart. */
   readonly isOvertaken: boolean;
-  /** What it has done. It holds as long as it is not overtaken: `unchanged` has only what time and eviction could spoil. */
+  /**
+   * Returns the script's effects, which are valid as long as it is not overtaken. `unchanged` lists only the keys that
+   * expiry or eviction could invalidate.
+   */
   effects(): { readonly unchanged: readonly SeenKey[]; readonly requests: readonly KeyRequest[] };
-  /** To be called whatever has become of it. */
+  /** Releases the script. Call it whatever the outcome. */
   end(): void;
 }
 
 /** Runs scripts, one at a time, on a private copy of their keys. */
 export interface ScriptEngine {
-  /** A new copy. @param read what is there now. @param nowMs the time for all that follows. @param isHere left out: all keys are. @param knowsCollections as the store's `MemoryRules` say */
+  /**
+   * Starts a new private copy.
+   * @param read Reads the current state of a key.
+   * @param nowMs The time for all subsequent scripts.
+   * @param isHere Checks undeclared keys. By default all keys are local.
+   * @param knowsCollections The value in the store's `MemoryRules`.
+   */
   begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections?: boolean): void;
-  /** Does not throw for what is in a script, but for KeyNeeded. @param keys gets of those that it has declared */
+  /**
+   * Runs a script. Nothing in the script makes it throw, except KeyNeeded.
+   * @param keys Gets of the keys that the script has declared.
+   */
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer;
-  /** As `begin` and `run`, beside whatever else runs here. */
+  /** Like `begin` followed by `run`, but runs alongside other scripts. */
   beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript;
-  /** Why it is no script; undefined if it is. */
+  /** Returns why the text is not a valid script, or undefined if it is. */
   faultOf(text: Uint8Array): string | undefined;
-  /** Keys that scripts since `begin` have looked at, as they were then. */
+  /** The keys that scripts have accessed since `begin`, in their state at that time. */
   readonly seen: readonly SeenKey[];
-  /** What they have done, all together. */
+  /** Returns the combined changes of those scripts. */
   changes(): readonly KeyRequest[];
 }

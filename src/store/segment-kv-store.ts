@@ -1,12 +1,14 @@
 /**
- * The state machine of raft mode on a segment store: requests are decided (kv-decisions.ts) in the order of the log. Places in
- * memory, cleaning, expiry and eviction follow from that order, so that replicas hold byte-identical stores.
+ * This module is the state machine of raft mode on a segment store. Requests are executed (kv-decisions.ts) in log
+ * order. Memory placement, cleaning, expiry and eviction follow from that order, so replicas hold byte-identical
+ * stores.
  *
- * The log's time is the segment store's clock. A value that is over by it does not exist, whether or not it has been removed;
- * `count` and `flush` still count it until then, which for a few thousand values is within the call that moves the time.
+ * The log time is the segment store's clock. A value that has expired by that clock does not exist, whether or not it
+ * has been removed. `count` and `flush` still count it until it is removed, which for a few thousand values happens
+ * within the call that advances the time.
  *
- * The pool of memory outlives the segment stores: flush, founding and restore put another one in the place of the old one, which
- * gives back what no snapshot holds.
+ * The memory pool outlives the segment stores. A flush, the founding of the cluster and a restore each replace the
+ * store, and the old one releases whatever no snapshot holds.
  */
 import { assert } from '../base/assert.js';
 import { Fnv32 } from '../base/fnv.js';
@@ -32,19 +34,25 @@ import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from './store.j
 import { Uploads } from './log/uploads.js';
 import type { KeyEventBuffer } from './watch/key-event-buffer.js';
 
-/** Layout and length of keys are for tests; a cluster has the standard ones, the same on every node. */
+/**
+ * The store's options. The layout and key length are configurable for tests; a cluster uses the standard ones on every
+ * node.
+ */
 export interface SegmentKvStoreOptions {
   readonly layout?: SegmentLayout;
   readonly maxKeyBytes?: number;
-  /** Knows with what values are packed. */
+  /** The compressor, which knows the dictionaries. */
   readonly packer?: ValuePacker;
   readonly news?: KeyEventBuffer;
   readonly pool?: SlabPool;
 }
 
-/** Work on expired values, cleaning and a lowered cap that each call of `advanceTime` may do: a pause of about a millisecond. */
+/**
+ * The budget of each `advanceTime` call for expiry, cleaning and reaching a lowered memory limit. It amounts to a pause
+ * of about a millisecond.
+ */
 const UPKEEP_BYTES = 256 * 1024;
-/** Keys that a flush of one database removes in one step: a pause of a few milliseconds. */
+/** The number of keys that a flush of one database removes per step, which amounts to a pause of a few milliseconds. */
 const FLUSH_KEYS = 1024;
 const UNFOUNDED: HashSeed = { low: 0, high: 0 };
 
@@ -54,7 +62,10 @@ export class SegmentKvStore implements KvStore {
   private seed = UNFOUNDED;
   private founded = false;
   private segments: SegmentStore;
-  /** Writes that took effect, expiries alone apart; every version is drawn from it, so none comes twice. */
+  /**
+   * The number of writes that took effect, excluding pure expiry changes. Every version is drawn from it, so none
+   * repeats.
+   */
   private lastVersion = 0;
   private readonly decisions = new KvDecisions({
     segments: () => this.segments,
@@ -64,7 +75,7 @@ export class SegmentKvStore implements KvStore {
   });
   private readonly uploads = new Uploads();
   private readonly packing: LoggedPacking;
-  /** Tags of values read here that are not marked yet; no part of the state. */
+  /** The tags of values read on this node that are not marked yet. They are not part of the replicated state. */
   private readonly readMarks = new Set<number>();
 
   constructor(options: SegmentKvStoreOptions = {}) {
@@ -86,7 +97,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.clockOffsetMs = offsetMs;
   }
 
-  /** For whoever looks at what is stored. */
+  /** The underlying segment store, for inspection. */
   get segmentStore(): SegmentStore {
     return this.segments;
   }
@@ -158,7 +169,7 @@ export class SegmentKvStore implements KvStore {
     }
   }
 
-  /** At once, unless other databases have keys that stay. */
+  /** Flushes in one step, unless other databases have keys that must stay. */
   private flush({ database = 0, fromTag = FIRST_TAG }: Extract<WriteRequest, { readonly type: 'flush' }>): WriteReply {
     const { keyCount, marked } = this.segments.values;
     if (database !== ALL_DATABASES && (database > 0 || marked.length > 0)) {
@@ -238,7 +249,7 @@ export class SegmentKvStore implements KvStore {
     return store;
   }
 
-  /** Puts an empty store, with the same time and cap, in the place of the old one. */
+  /** Replaces the store with an empty one that has the same time and memory limit. */
   private startEmpty(): void {
     const before = this.segments;
     this.segments = this.newStore(this.seed);
@@ -250,7 +261,9 @@ export class SegmentKvStore implements KvStore {
     this.options.news?.watch.onAllChanged();
   }
 
-  /** The value that was just found is warm. Which values are is part of the replicated state, so it goes through the log. */
+  /**
+   * Marks the value that was just found as recently used. That is replicated state, so the mark goes through the log.
+   */
   private markAsRead(): void {
     const { cap, entry } = this.segments;
     if (cap.policy !== 'lru' || this.readMarks.size >= LIMITS.maxReadMarks || entry.isTouched) return;
@@ -259,36 +272,39 @@ export class SegmentKvStore implements KvStore {
 }
 
 /**
- * Where the memory of a store is, in bytes. Typed arrays are counted exactly, by what was allocated; the objects around them
- * (one a segment, one a bucket of the index) by constants.
+ * A breakdown of a store's memory in bytes. Typed arrays are counted exactly, by their allocated size. The objects
+ * around them (one per segment and one per index bucket) are estimated with constants.
  */
 interface StoreAccount {
-  /** Keys that have a value, those included whose time is over but that are not removed yet. */
+  /** The number of keys with a value, including expired keys that have not been removed yet. */
   readonly keys: number;
-  /** Entries of the index: keys, and fragments of large values. */
+  /** The number of index entries: keys, and fragments of large values. */
   readonly entries: number;
-  /** Records that the index names, headers and padding included. */
+  /** The size of the indexed records, including headers and padding. */
   readonly liveBytes: number;
-  /** Of these, fragments of values whose head is not written yet. */
+  /** The part of `liveBytes` in fragments of values whose head is not written yet. */
   readonly headlessBytes: number;
-  /** Records that ended and whose segment is not cleaned yet. */
+  /** The size of the dead records in segments that have not been cleaned yet. */
   readonly deadBytes: number;
-  /** Memory of segments behind their last record. */
+  /** The memory in segments after their last record. */
   readonly unusedBytes: number;
-  /** Bits and objects of the segments. */
+  /** The memory of the segments' bitmaps and objects. */
   readonly tableBytes: number;
   readonly indexBytes: number;
-  /** Blocks of segments that are gone, held by readers' pins. */
+  /** The blocks of released segments that readers still pin. */
   readonly lingeringBytes: number;
-  /** Memory of the pool that no segment has. Never touched, or kept for the next segment. */
+  /** Pool memory that belongs to no segment. It is either untouched or kept for the next segment. */
   readonly idleBytes: number;
   /** The sum of all: live + dead + unused + table + index + lingering + idle. */
   readonly totalBytes: number;
-  /** What the memory cap compares with `maxBytes`. */
+  /** The amount that is compared with the memory limit `maxBytes`. */
   readonly chargedBytes: number;
 }
 
-/** Adds up one store. Of a pool that stores share, `lingeringBytes` and `idleBytes` are the whole pool's. */
+/**
+ * Adds up the memory of one store. If stores share a pool, `lingeringBytes` and `idleBytes` are those of the whole
+ * pool.
+ */
 export function accountOf(store: SegmentStore): StoreAccount {
   const partition = store.partition;
   let memoryBytes = 0;
@@ -324,7 +340,9 @@ export function accountOf(store: SegmentStore): StoreAccount {
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
 type PackingWrite = Extract<KeyWrite, { readonly type: 'set' | 'transaction' }>;
 
-/** Its leader had not applied for long what stands in the log before. */
+/**
+ * The rejection of a value compressed with a dropped dictionary, because its leader was far behind in applying the log.
+ */
 const DICTIONARY_GONE: Rejection = {
   type: 'rejected',
   code: 'OVERLOADED',
@@ -334,14 +352,18 @@ const DICTIONARY_GONE: Rejection = {
 };
 
 /**
- * Packed values as they come in the log of raft mode. Their leader packs with the dictionary that is open as far as it knows, which another may have
- * replaced in the log before them. What is stored follows from the place in the log alone, so that replicas agree (I22).
+ * Handles compressed values in the log of raft mode. The leader compresses with the dictionary that it knows as open,
+ * which an earlier log entry may have replaced. What is stored depends only on the position in the log, so that
+ * replicas agree (I22).
  */
 class LoggedPacking {
   private readonly packer: ValuePacker | undefined;
-  /** Number of the one with which values are packed from here on in the log; 0: none. */
+  /** The number of the dictionary that values are compressed with from this log position on, or 0 if none. */
   private open = 0;
-  /** Those that are not dropped here in the log. The packer may know more, or forget them at another time than other nodes. */
+  /**
+   * The dictionaries not yet dropped at this log position. The packer may know more, or forget them at a different time
+   * than other nodes.
+   */
   private known: ReadonlySet<number> = new Set();
 
   constructor(packer: ValuePacker | undefined) {
@@ -353,7 +375,10 @@ class LoggedPacking {
     this.known = known;
   }
 
-  /** The write as it is to be decided: what is packed with a closed dictionary comes as it is, so that none is stored after the closing. */
+  /**
+   * Returns the write to decide. Values compressed with a closed dictionary are decompressed, so that none is stored
+   * after the closing.
+   */
   asDecided(write: PackingWrite): KeyWrite | Rejection {
     const sets = write.type === 'set' ? [write] : write.requests.filter((part) => part.type === 'set');
     const packedWith = sets.filter(({ isPacked }) => isPacked === true).map(({ value }) => dictionaryOf(value, 0));
@@ -363,7 +388,7 @@ class LoggedPacking {
     return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.asStored(part) : part)) };
   }
 
-  /** Whether a value may be stored anew in this form. */
+  /** Returns whether a value may be repacked in this form. */
   takes({ isPacked, value }: Extract<LoggedWrite, { readonly type: 'repack' }>): boolean {
     return !isPacked || dictionaryOf(value, 0) === this.open;
   }

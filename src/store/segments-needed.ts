@@ -1,10 +1,11 @@
 /**
- * Which segments have to be at hand before a request can be decided, in ecc mode, where a node that leads a partition in place of
- * its data holder has dropped the bytes of what it has folded. They are rebuilt (a degraded read), and the request starts again:
- * with the key at hand, its value may turn out to need more. In raft mode the answer is always none.
+ * This module determines which segments must be local before a request can be decided in ecc mode, where an acting
+ * primary has dropped the bytes of the segments that it has folded. Those segments are rebuilt (a degraded read) and
+ * the request restarts, because once the key is local its value may turn out to need more. In raft mode no segment is
+ * ever needed.
  *
- * This is also where reads are checked: every record that the decision will look at is held against what was sealed, and a segment
- * with a wrong one is dropped, and so needed.
+ * Reads are also verified here. Every record that the request will access is checked against what was sealed, and a
+ * segment with a corrupt record is dropped and so becomes needed.
  */
 import { LIMITS } from '../base/limits.js';
 import { decodeHeadValue } from './segments/fragments.js';
@@ -21,15 +22,19 @@ import type { HashChange, FieldQuery, KeyRequest, KvRequest, ReadRequest } from 
 import { decodePosition } from './scan/scan-cursor.js';
 import type { SegmentStore } from './segments/segment-store.js';
 
-/** Segments that one page of a scan asks for, about: it reads ahead, since keys that follow each other lie anywhere. */
+/**
+ * The approximate number of segments that one scan page requests. It reads ahead because consecutive keys may be in any
+ * segment.
+ */
 const SEGMENTS_A_PAGE = 8;
 
 const NONE: ReadonlySet<number> = new Set();
 const NO_NUMBERS: readonly number[] = [];
 
 /**
- * Numbers of sealed segments without raw bytes, those needed first before others; empty: the request can be decided now. Of a scan,
- * one page; with some of what it needs it may be shorter. Changes nothing but that it drops what is damaged.
+ * Returns the numbers of the needed sealed segments that lack their raw bytes, in the order in which they are needed.
+ * An empty list means that the request can be decided now. For a scan it covers one page, which may be shorter if only
+ * some of the segments are fetched. Its only side effect is to drop damaged segments.
  */
 export function segmentsNeeded(store: SegmentStore, request: KvRequest): readonly number[] {
   switch (request.type) {
@@ -62,7 +67,7 @@ function neededForPart(partition: PartitionStore, request: KeyRequest): Readonly
   return neededFor(partition, request.key, request.type !== 'inspect');
 }
 
-/** What it takes to read a whole hash. */
+/** Returns the segments needed to read a whole hash. */
 export function neededForFields(partition: PartitionStore, key: Uint8Array): ReadonlySet<number> {
   return neededForAnswer(partition, key, { type: 'all' });
 }
@@ -85,7 +90,7 @@ function neededForChange(partition: PartitionStore, key: Uint8Array, change: Has
   });
 }
 
-/** What it takes to find the hash of `key`, and those of its buckets that are wanted. */
+/** Returns the segments needed to find the hash at `key` and its wanted buckets. */
 function neededForHash(
   partition: PartitionStore,
   key: Uint8Array,
@@ -106,12 +111,12 @@ function neededForHash(
   return needed;
 }
 
-/** Nothing is allocated for a small value that is here. */
+/** Converts the set to a list, without allocating in the common case of a small local value. */
 function listOf(needed: ReadonlySet<number>): readonly number[] {
   return needed.size === 0 ? NO_NUMBERS : [...needed];
 }
 
-/** What it takes to find the record of `key`, and then, `withFragments`, all of its value. */
+/** Returns the segments needed to find the record of `key` and, with `withFragments`, all of its value. */
 export function neededFor(partition: PartitionStore, key: Uint8Array, withFragments: boolean): ReadonlySet<number> {
   if (!partition.checksBytes && partition.table.droppedCount === 0) return NONE;
   const tag = partition.keyTag(key);
@@ -132,7 +137,10 @@ export function neededFor(partition: PartitionStore, key: Uint8Array, withFragme
   return needed;
 }
 
-/** Any record with the tag may be the wanted one, if its bytes are elsewhere, or a bit of its key has flipped. */
+/**
+ * Adds the segments of all unreadable records with the tag. Any of them may be the wanted record, if its bytes are not
+ * local or a bit of its key has flipped.
+ */
 function addUnreadable(partition: PartitionStore, tag: number, needed: Set<number>): void {
   const { index } = partition;
   for (let location: Location = index.first(tag); location !== 0; location = index.next(tag)) {
@@ -140,7 +148,10 @@ function addUnreadable(partition: PartitionStore, tag: number, needed: Set<numbe
   }
 }
 
-/** What the next page takes: for its first tag in any case, and for as many keys as it may have. */
+/**
+ * Returns the segments that the next page needs: always those of its first tag, and those of as many keys as it may
+ * hold.
+ */
 function neededForPage(partition: PartitionStore, request: Extract<ReadRequest, { type: 'scan' }>): Set<number> {
   const { index, table } = partition;
   const needed = new Set<number>();

@@ -1,87 +1,103 @@
 /**
- * The store as the state machine of a node sees it: writes are applied in log order, and two stores that were fed the
- * same writes at the same log times are equal (`stateHash`). Implementations are pure and synchronous.
+ * This module defines the store as a node's state machine sees it. Writes are applied in log order, and two stores that
+ * received the same writes at the same log times are equal (`stateHash`). Implementations are pure and synchronous.
  *
- * Time is the log's: it moves only by `advanceTime`, and never back (docs/internals/raft.md). A key whose time to live has
- * run out by the log's time does not exist.
+ * Time is the log time, which moves only through `advanceTime` and never backwards (docs/internals/raft.md). A key that
+ * has expired by the log time does not exist.
  */
 import type { MemoryRules } from './reclaim/memory-cap.js';
 import type { LoggedWrite } from './log/logged-writes.js';
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './requests.js';
 
 /**
- * What memory is held for: values that exist (`live`) and did (`dead`), ends of segments (`unused`), the segments' bits and
- * objects (`table`), the index, blocks that only snapshots hold (`lingering`), room for what comes next (`idle`).
+ * The categories of memory use: existing values (`live`), removed values (`dead`), the unused ends of segments
+ * (`unused`), the segments' bitmaps and objects (`table`), the index, blocks that only snapshots retain (`lingering`),
+ * and memory kept for future writes (`idle`).
  */
 export const STORE_BYTES = ['live', 'dead', 'unused', 'table', 'index', 'lingering', 'idle'] as const;
 export type StoreBytes = Readonly<Record<(typeof STORE_BYTES)[number], number>>;
 
 export interface StoreStats {
   readonly keys: number;
-  /** Everything that the store holds: the sum of `bytesFor`. */
+  /** The store's total memory, which is the sum of `bytesFor`. */
   readonly bytes: number;
   readonly bytesFor: StoreBytes;
 }
 
-/** A frozen state. It does not change while it is read, whatever the store goes on to do. */
+/** A frozen state, which does not change while it is read, whatever the store does meanwhile. */
 export interface StoreSnapshot {
-  /** Pieces to hand to `StoreRestore.write` in order. Each belongs to the receiver. */
+  /** Yields the pieces to pass to `StoreRestore.write` in order. The receiver owns each piece. */
   pieces(): Iterable<Uint8Array>;
-  /** Lets go of the memory that the frozen state holds. Once the pieces are not needed any more, whatever became of them. */
+  /**
+   * Releases the memory that the frozen state retains. Call it once the pieces are no longer needed, whatever the
+   * outcome.
+   */
   release(): void;
 }
 
-/** Takes the pieces of a snapshot, cut anywhere. The store changes only in `finish`, all at once. */
+/** Receives the pieces of a snapshot, which may be split anywhere. The store changes only in `finish`, atomically. */
 export interface StoreRestore {
-  /** Throws MalformedBytes, or a DcacheError DATA_CORRUPT or WRONG_CLUSTER. `piece` is copied where it is kept. */
+  /**
+   * Accepts a piece, and copies whatever it retains of it. Throws MalformedBytes, or a DcacheError with DATA_CORRUPT or
+   * WRONG_CLUSTER.
+   */
   write(piece: Uint8Array): void;
-  /** Throws as `write` does when the snapshot is incomplete; the store has not changed then. */
+  /** Installs the snapshot. If the snapshot is incomplete, it throws as `write` does and leaves the store unchanged. */
   finish(): void;
 }
 
 export interface KvStore {
-  /** Largest time of the log so far, ms since 1970. */
+  /** The largest log time so far, in ms since 1970. */
   readonly timeMs: number;
   /** How far the log time is ahead of the wall clock, as the last batch has set it (log-clock.ts). */
   clockOffsetMs: number;
   /**
-   * When the log's time should move on though nobody writes: no key that exists now stops existing earlier, and nothing waits to
-   * be removed. Infinity if never. It may be early, but then moving the time on to it gives a later one, after a bounded
-   * number of times.
+   * The time at which the log time should advance even without writes, or Infinity if it never needs to. No existing
+   * key expires earlier, and nothing awaits removal before then. It may be too early, but advancing the time to it then
+   * yields a later one within a bounded number of attempts.
    */
   readonly upkeepDueMs: number;
   /**
-   * Moves the log's time on to `timeMs` (an earlier time counts as the largest so far), which ends keys that have expired by
-   * then, and removes them, if they are many by a part a call.
+   * Advances the log time to `timeMs`; an earlier time counts as the largest so far. Keys that have expired by then
+   * cease to exist and are removed, over several calls if there are many.
    */
   advanceTime(timeMs: number): void;
-  /** In force now: as set last, in the order of the log. */
+  /** The memory rules in force, as last set in log order. */
   readonly memoryRules: MemoryRules;
   /**
-   * Changes the memory cap. One below what is held is kept: writes that need more are refused, or values are evicted, step by
-   * step, while reads and deletes go on.
+   * Changes the memory limit. A limit below current usage is accepted: writes that need more memory are refused, or
+   * values are evicted incrementally, while reads and deletes continue.
    */
   setMemoryRules(rules: MemoryRules): void;
-  /** Notes what `takeReadMarks` gave on the leader, so that all nodes find the same values cold. */
+  /** Applies the result of the leader's `takeReadMarks`, so that all nodes consider the same values cold. */
   applyReadMarks(marks: readonly number[]): void;
-  /** The cluster has got its id. Before the first write; a later call has no effect. */
+  /** Sets the cluster id. It must be called before the first write; a later call has no effect. */
   onFounded(clusterId: string): void;
   /**
-   * Decides and carries out one write at the log's time. Copies what it keeps. Never throws for what a client sent. A piece has no reply
-   * unless it is refused, and then the rest of its value is of no use.
+   * Decides and executes one write at the log time, copying whatever it retains. It never throws because of client
+   * input. A piece has no reply unless it is refused, in which case the rest of its value is useless.
    */
   apply(write: WriteRequest): WriteReply;
   apply(write: LoggedWrite): WriteReply | undefined;
-  /** From here on in the log, values are packed with the dictionary of the number `open`, and with no other; 0: with none. Those of `known` are not dropped. */
+  /**
+   * From this log position on, values are compressed only with dictionary number `open`, or not at all if it is 0.
+   * `known` lists the dictionaries that have not been dropped.
+   */
   packsWith(open: number, known: ReadonlySet<number>): void;
-  /** The log's term has changed: what is unfinished of large values is dropped. */
+  /** Drops the unfinished uploads of large values, because the log's term has changed. */
   dropUploads(): void;
-  /** Answers at the log's time; `nowMs` only serves to tell the time left. Buffers in the reply are the caller's. */
+  /**
+   * Executes a read at the log time. `nowMs` is used only to compute the remaining TTL. The caller owns the buffers in
+   * the reply.
+   */
   read(request: ReadRequest, nowMs: number): ReadReply;
-  /** Which values have been read here since the last call, as far as that matters for eviction; at most LIMITS.maxReadMarks. */
+  /**
+   * Returns at most LIMITS.maxReadMarks marks for the values read here since the last call, as far as they matter for
+   * eviction.
+   */
   takeReadMarks(): readonly number[];
   stats(): StoreStats;
-  /** Equal on stores that were fed the same writes; a difference is a defect. */
+  /** Returns a hash that is equal on stores that received the same writes. A difference is a bug. */
   stateHash(): string;
   snapshot(): StoreSnapshot;
   startRestore(): StoreRestore;

@@ -1,6 +1,7 @@
 /**
- * What a write may cost in memory, at most, before it is decided: in ecc mode it is let through only when all members have room for
- * it (replication/node-memory.ts). Records, the segments that they make necessary, the index and the log.
+ * This module computes an upper bound on a write's memory cost before it is decided. In ecc mode a write is admitted
+ * only if all members have memory for it (replication/node-memory.ts). The cost covers the records, the segments that
+ * they require, the index and the log.
  */
 import { LIMITS } from '../base/limits.js';
 import { keyCommandOf } from './commands/key-commands.js';
@@ -16,29 +17,35 @@ import type { KeyRequest, KeyWrite } from './requests.js';
 import type { SegmentStore } from './segments/segment-store.js';
 import { MIN_FRAGMENT_BYTES, Values } from './segments/values.js';
 
-/** Entry, its objects and header; what is said of superseded records; entries of the index. */
+/**
+ * The fixed cost of a write: the log entry with its objects and header, the references to superseded records, and index
+ * entries.
+ */
 const FIXED_BYTES = 1024;
-/** What a set costs at most beside key and value, where its record fits the open segment. */
+/** The maximum cost of a set beyond its key and value, if its record fits in the open segment. */
 export const SMALL_SET_BYTES = FIXED_BYTES + 32;
-/** The same as FIXED_BYTES for each fragment, new and superseded. */
+/** The equivalent of FIXED_BYTES for each new or superseded fragment. */
 const FRAGMENT_BYTES = 128;
-/** Of a value that is written in pieces (actors/ecc/partition/large-writes.ts), each of which is asked about anew: the log lets go of what is applied. */
+/**
+ * The log cost of a value that is written in pieces (actors/ecc/partition/large-writes.ts). Each piece is admitted
+ * separately, and the log releases what has been applied.
+ */
 const LOGGED_PIECES_BYTES = 4 * LIMITS.valuePieceBytes;
 
 type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
 
 export interface WriteCost {
-  /** 0: the write only frees memory. */
+  /** The cost in bytes, or 0 if the write only frees memory. */
   readonly bytes: number;
-  /** Whether it makes what is live larger. */
+  /** Whether the write increases the live data. */
   readonly grows: boolean;
-  /** Of a transaction: by how much, at most. */
+  /** For a transaction, the most by which the live data grows. */
   readonly growthBytes?: number;
 }
 
 const FREE: WriteCost = { bytes: 0, grows: false };
 
-/** Looks the key up, whose segments are at hand. */
+/** Returns the cost of a write. It looks up the key, whose segments must be local. */
 export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: number): WriteCost {
   if (request.type === 'transaction') return costOfTransaction(store, withoutLastDeletes(request.requests), nowMs);
   const command = keyCommandOf(request);
@@ -53,7 +60,7 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   return { bytes, grows: !isThere || valueBytes > oldBytes };
 }
 
-/** A large value is not written again: its head is. */
+/** Returns the cost of a TTL change. For a large value only the head is rewritten. */
 function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number): WriteCost {
   const isLarge = valueBytes > store.partition.table.layout.fragmentAboveBytes;
   return { bytes: placed(store, key.length, isLarge ? HEAD_VALUE_BYTES : valueBytes), grows: false };
@@ -68,7 +75,7 @@ function costOfChange(store: SegmentStore, { key, change }: ChangeHash): WriteCo
   );
 }
 
-/** What `SegmentStore.editHash` would write for this, at most. Changes nothing. */
+/** Returns the most that `SegmentStore.editHash` would write for this edit. It changes nothing. */
 function costOfEdit(
   store: SegmentStore,
   key: Uint8Array,
@@ -125,7 +132,10 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
   return { bytes: bytes + recordsBytes + openings, grows, growthBytes: runs.growth + growthBytes(others, bytesOf) };
 }
 
-/** Bytes in the log, `mostLogged` at a time, and segments that have to be opened. */
+/**
+ * Returns the cost of placing a value: its bytes in the log, at most `mostLogged` at a time, and the segments that must
+ * be opened.
+ */
 function placed(store: SegmentStore, keyBytes: number, valueBytes: number, mostLogged = Infinity): number {
   const { table } = store.partition;
   const { largestBytes, fragmentAboveBytes } = table.layout;
@@ -141,7 +151,7 @@ function placed(store: SegmentStore, keyBytes: number, valueBytes: number, mostL
   return FIXED_BYTES + Math.min(total, mostLogged) + head + (segments + 1) * FRAGMENT_BYTES + openings;
 }
 
-/** What the segment costs that a record of `sizeBytes` makes necessary; 0 if there is room for it. */
+/** Returns the cost of the segment that a record of `sizeBytes` requires, or 0 if the record fits in the open one. */
 function opening(store: SegmentStore, sizeBytes: number): number {
   if (store.placement.availableBytes('write') >= sizeBytes) return 0;
   const { table } = store.partition;

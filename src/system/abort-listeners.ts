@@ -1,4 +1,4 @@
-/** One listener a signal, however many requests it is for: Node 20 takes more than ten for a leak, and says so. */
+/** Shares one listener per abort signal among all its requests, because Node 20 warns of a leak above ten listeners. */
 interface Shared {
   readonly listeners: Set<() => void>;
   readonly tellAll: () => void;
@@ -6,7 +6,11 @@ interface Shared {
 
 const sharedOf = new WeakMap<AbortSignal, Shared>();
 
-/** Calls `listener`, a function of its own for each call, when the signal is aborted, which it is not yet. @returns what ends that. */
+/**
+ * Calls `listener` when the signal is aborted. The signal must not be aborted yet, and each call must pass a distinct
+ * function.
+ * @returns A function that removes the listener.
+ */
 export function onAbort(signal: AbortSignal, listener: () => void): () => void {
   const { listeners, tellAll } = sharedOf.get(signal) ?? share(signal);
   if (listeners.size === 0) signal.addEventListener('abort', tellAll);

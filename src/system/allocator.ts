@@ -1,31 +1,35 @@
 /**
- * The calls into the C library with which a node keeps its resident memory small. Node has no API for them, so they go through the
- * optional package koffi, an FFI with prebuilt binaries. Without it a node works, but keeps the most memory that it has ever used.
+ * Wraps the C library calls with which a node keeps its resident memory small. Node has no API for them, so they go
+ * through the optional package koffi, an FFI with prebuilt binaries. Without it a node works, but keeps the most memory
+ * that it has ever used.
  */
 import { createRequire } from 'node:module';
 import type * as Koffi from 'koffi';
 import { reasonOf } from '../base/errors.js';
 import type { SlabPages } from '../store/segments/slab-pool.js';
 
-/** From <sys/mman.h>. On macOS, MADV_DONTNEED frees nothing. */
+/** The madvise constants from <sys/mman.h>. On macOS, MADV_DONTNEED frees nothing. */
 const RELEASE_ADVICE: Partial<Record<NodeJS.Platform, number>> = {
   linux: 4, // MADV_DONTNEED
   darwin: 7, // MADV_FREE_REUSABLE
 };
 const MADV_HUGEPAGE = 14;
 const MADV_NOHUGEPAGE = 15;
-/** From glibc's <malloc.h>. */
+/** The mallopt parameters from glibc's <malloc.h>. */
 const M_TRIM_THRESHOLD = -1;
 const M_MMAP_THRESHOLD = -3;
 const M_ARENA_MAX = -8;
 
-/** `v8::Isolate::GetCurrent` and `MemoryPressureNotification`, which Node exports for addons, and the level `kModerate`. */
+/**
+ * The symbols of `v8::Isolate::GetCurrent` and `MemoryPressureNotification`, which Node exports for addons, and the
+ * level `kModerate`.
+ */
 const V8_CURRENT_ISOLATE = '_ZN2v87Isolate10GetCurrentEv';
 const V8_MEMORY_PRESSURE = '_ZN2v87Isolate26MemoryPressureNotificationENS_19MemoryPressureLevelE';
 const MODERATE_PRESSURE = 1;
 
 const MIB = 1024 ** 2;
-/** By default each thread gets an arena, and the holes in one are of no use to the others. */
+/** The number of malloc arenas. By default each thread gets one, and the holes in one are of no use to the others. */
 const ARENAS = 2;
 /** Buffers below this size come from the heap, where they are reused without page faults. Larger ones are unmapped when freed. */
 const MMAP_THRESHOLD_BYTES = 4 * MIB;
@@ -44,7 +48,7 @@ export interface CLibrary {
   madvise(address: bigint, length: number, advice: number): number;
   /** Tells V8 that memory is moderately scarce, for the heap of the calling thread. */
   readonly notifyMemoryPressure?: ((onDone: () => void) => void) | undefined;
-  /** Only glibc has these. */
+  /** The malloc controls, which only glibc has. */
   readonly heap?: GlibcHeap | undefined;
 }
 
@@ -71,7 +75,7 @@ export class Allocator implements SlabPages {
     heap?.mallopt(M_TRIM_THRESHOLD, TRIM_THRESHOLD_BYTES);
   }
 
-  /** Returns the free pages of malloc's heaps, including those in the middle. */
+  /** Returns the free pages of malloc's heaps to the operating system, including those in the middle. */
   trimHeap(): void {
     this.library.heap?.trim(0);
   }
@@ -88,7 +92,10 @@ export class Allocator implements SlabPages {
     notifyMemoryPressure(() => (this.isNotifying = false));
   }
 
-  /** A node that is being rebuilt fills hundreds of MiB within seconds, and faulting in small pages takes longer than filling them. */
+  /**
+   * Requests huge pages for a new slab. A node that is being rebuilt fills hundreds of MiB within seconds, and faulting
+   * in small pages takes longer than filling them.
+   */
   onReserved(slab: SharedArrayBuffer): void {
     if (!this.hasHugePages) return;
     this.advise(slab, 0, slab.byteLength, MADV_HUGEPAGE);
@@ -116,7 +123,10 @@ export type AllocatorChoice =
   | { readonly allocator: Allocator; readonly problem?: undefined }
   | { readonly allocator?: undefined; readonly problem: string };
 
-/** Never throws. @param load loads a package by its name */
+/**
+ * Loads the allocator. Never throws.
+ * @param load Loads a package by name.
+ */
 export function loadAllocator(load: (name: string) => unknown = createRequire(import.meta.url)): AllocatorChoice {
   try {
     return { allocator: new Allocator(bindCLibrary(load('koffi') as typeof Koffi), process.platform) };

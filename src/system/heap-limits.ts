@@ -14,7 +14,7 @@ const HEAP_GROWTH_PERCENT = 200;
  * itself it grows them to 32 MiB or more, and dead buffers stay resident with them.
  */
 const YOUNG_GENERATION_BYTES = 8 * 1024 ** 2;
-/** The measured size is a few pages off the capacity. */
+/** The share of the limit that counts as full, because the measured size is a few pages off the capacity. */
 const FULL_SHARE = 0.75;
 
 export interface V8Control {
@@ -38,7 +38,10 @@ export class HeapLimits {
     v8.setFlag(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
   }
 
-  /** To be called several times a second. The young generation stops growing at its limit, and grows again after it has shrunk. */
+  /**
+   * Call this several times per second. The young generation stops growing at its limit, and grows again after it has
+   * shrunk.
+   */
   check(): void {
     const mayGrow = this.v8.youngGenerationBytes() < YOUNG_GENERATION_BYTES * FULL_SHARE;
     if (mayGrow === this.mayGrow) return;

@@ -11,13 +11,13 @@ const COLLECTED_GROWTH = 1 / 8;
 
 export interface ProcessMeters {
   nowMs(): number;
-  /** The CPU time so far that decides whether it is idle. */
+  /** Returns the CPU time so far, which decides whether the thread is idle. */
   cpuMs(): number;
-  /** The resident size of V8's heap in this thread, and of the buffers that it refers to. */
+  /** Returns the resident size of V8's heap in this thread, and of the buffers that it refers to. */
   heapBytes(): number;
 }
 
-/** For the main thread, which is idle when the whole process is. */
+/** The meters for the main thread, which is idle when the whole process is. */
 export const PROCESS_METERS: ProcessMeters = {
   nowMs: () => performance.now(),
   cpuMs: () => {
@@ -30,7 +30,7 @@ export const PROCESS_METERS: ProcessMeters = {
   },
 };
 
-/** For a worker thread, which may be idle in a busy process. */
+/** The meters for a worker thread, which may be idle in a busy process. */
 export const THREAD_METERS: ProcessMeters = {
   ...PROCESS_METERS,
   cpuMs: () => performance.eventLoopUtilization().active,
@@ -41,7 +41,7 @@ export class IdleCollector {
   private readonly collect: () => void;
   private last: { readonly atMs: number; readonly cpuMs: number };
   private nextCollectionMs: number;
-  /** The smallest heap since the last collection. */
+  /** The smallest heap size since the last collection. */
   private leastHeapBytes = 0;
 
   constructor(meters: ProcessMeters, collect: () => void) {
@@ -51,7 +51,7 @@ export class IdleCollector {
     this.nextCollectionMs = this.last.atMs + IDLE_MS;
   }
 
-  /** To be called every second or every few seconds. */
+  /** Call this every second or every few seconds. */
   check(): void {
     const { meters, last } = this;
     const atMs = meters.nowMs();

@@ -1,15 +1,15 @@
 /**
- * Writes lines to a file descriptor without ever holding up the node: lines wait in memory, one write is under way at a
- * time. When a reader hangs or the disk is full, lines beyond a bound are lost, and the next line that gets through is
- * preceded by one that says how many. (sonic-boom, pino's own writer, retries a full disk for ever when it flushes.)
- * Lines that a reader does not take never keep the process alive.
+ * Writes lines to a file descriptor without ever blocking the node. Lines wait in memory, and one write is in flight at
+ * a time. If the reader hangs or the disk is full, lines beyond a limit are dropped, and the next line written is
+ * preceded by a count of them. (sonic-boom, pino's own writer, retries a full disk forever when it flushes.) Unread
+ * lines never keep the process alive.
  */
 import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 const RETRY_MS = 10;
-/** How long flushSync tries while the reader does not read. */
+/** The number of retries of flushSync while the reader is not reading. */
 const MAX_SYNC_RETRIES = 50;
 
 const isBusy = (error: unknown): boolean => error instanceof Error && 'code' in error && error.code === 'EAGAIN';
@@ -25,7 +25,10 @@ interface Chunk {
 
 const standardWriters = new Map<number, LineWriter>();
 
-/** This thread's writer for stdout (1) or stderr (2). It is shared so that lines keep their order, and flushed when the thread exits. */
+/**
+ * Returns this thread's writer for stdout (1) or stderr (2). It is shared so that lines keep their order, and is
+ * flushed when the thread exits.
+ */
 export function standardWriter(fd: 1 | 2): LineWriter {
   const known = standardWriters.get(fd);
   if (known !== undefined) return known;
@@ -51,26 +54,26 @@ function nonBlocking(fd: number): number {
 }
 
 export class LineWriter {
-  /** Lines that no write has taken yet. */
+  /** The lines not yet passed to a write. */
   private waiting: Buffer[] = [];
   private waitingBytes = 0;
-  /** Lines dropped since the last notice. */
+  /** The number of lines dropped since the last notice. */
   private lost = 0;
   private writing = false;
-  /** What the reader had no room for, until the next attempt. */
+  /** The chunk that the reader could not accept, kept for the next attempt. */
   private refused: Chunk | undefined;
   private onIdle: (() => void)[] = [];
 
   private readonly fd: number;
   private readonly maxWaitingBytes: number;
 
-  /** @param maxWaitingBytes lines beyond it are lost */
+  /** @param maxWaitingBytes The buffer limit, beyond which lines are dropped. */
   constructor(fd: number, maxWaitingBytes = MAX_WAITING_BYTES) {
     this.fd = fd;
     this.maxWaitingBytes = maxWaitingBytes;
   }
 
-  /** @param line ends in a newline */
+  /** @param line Must end with a newline. */
   write(line: string): void {
     const bytes = Buffer.from(line);
     if (this.waitingBytes + bytes.length > this.maxWaitingBytes) {
@@ -82,7 +85,7 @@ export class LineWriter {
     if (!this.writing) this.writeNext();
   }
 
-  /** Resolves when nothing waits any more, or after `timeoutMs`. */
+  /** Resolves when all buffered lines are written, or after `timeoutMs`. */
   async flush(timeoutMs: number): Promise<void> {
     if (!this.writing) return;
     let timer: NodeJS.Timeout | undefined;
@@ -93,7 +96,10 @@ export class LineWriter {
     clearTimeout(timer);
   }
 
-  /** Writes what waits before it returns; gives up after half a second without progress. A write under way ends by itself. */
+  /**
+   * Writes the buffered lines synchronously, and gives up after half a second without progress. A write already in
+   * flight completes on its own.
+   */
   flushSync(): void {
     const chunks = [...(this.refused === undefined ? [] : [this.refused]), this.takeWaiting()];
     this.refused = undefined;
@@ -114,7 +120,10 @@ export class LineWriter {
     if (rest.length > 0) this.lost += lines;
   }
 
-  /** Runs `work`, and writes its lines before returning: for the last words of a process that is about to be killed. */
+  /**
+   * Runs `work` and writes its lines before returning. It is meant for the final messages of a process that is about to
+   * be killed.
+   */
   synchronously(work: () => void): void {
     const wasWriting = this.writing;
     this.writing = true;
@@ -123,7 +132,10 @@ export class LineWriter {
     this.writing = wasWriting;
   }
 
-  /** What waits, after a notice of what has been lost. `lines` counts both: so many are lost if this is. */
+  /**
+   * Takes the waiting lines, preceded by a notice of any lost lines. `lines` counts both, which is the number lost if
+   * this chunk is lost.
+   */
   private takeWaiting(): Chunk {
     const lines = this.waiting.length + this.lost;
     if (this.lost > 0) {

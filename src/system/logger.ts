@@ -1,7 +1,7 @@
 /**
- * Log lines through pino: JSON, a line each, or readable ones on a terminal. What may be in them is decided here once:
- * scalars only, never bytes, nothing under a name that stands for a stored value or a secret, no endless strings.
- * How they get out, and what is done about a reader that hangs, is in line-writer.ts.
+ * Writes logs through pino, as JSON lines or in readable form on a terminal. This module alone decides what a line may
+ * contain: only scalars, no bytes, no field whose name denotes a stored value or a secret, and no unbounded strings.
+ * line-writer.ts writes the lines and handles a reader that hangs.
  */
 import { isatty } from 'node:tty';
 import { pino, type Logger as PinoLogger } from 'pino';
@@ -9,27 +9,27 @@ import type { LogFields, LogLevel, Logger } from '../base/log.js';
 import { LineWriter, standardWriter } from './line-writer.js';
 
 export const LOG_FORMATS = ['auto', 'json', 'pretty'] as const;
-/** `auto`: pretty if the lines go to a terminal, else json. */
+/** The log format. `auto` means pretty on a terminal, and otherwise json. */
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
 export interface LoggerOptions {
   /** Lines below this level are not written. */
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** Fields of every line, such as the node's id. */
+  /** The fields added to every line, such as the node's id. */
   readonly fields?: LogFields;
-  /** File descriptor to write to; 2 (stderr) if left out. It stays the caller's to close. */
+  /** The file descriptor to write to. Defaults to 2 (stderr). The caller remains responsible for closing it. */
   readonly fd?: number;
 }
 
-/** A logger and the way out of it. */
+/** A logger and the function that flushes it. */
 export interface LoggerHandle {
   readonly logger: Logger;
-  /** Resolves when every line so far has been written, at the latest after a second. Later lines are still written. */
+  /** Resolves when all lines so far have been written, or after a second at most. Later lines are still written. */
   readonly close: () => Promise<void>;
 }
 
-/** Names of fields that are never written, whatever is in them. */
+/** The names of fields whose values are always redacted. */
 const REDACTED_NAMES = new Set(['value', 'oldValue', 'password', 'secret', 'token', 'authorization']);
 const MAX_STRING_LENGTH = 4096;
 
@@ -42,7 +42,10 @@ function presentable(name: string, value: unknown): string | number | boolean {
     : `${value.slice(0, MAX_STRING_LENGTH)}... (${value.length} characters)`;
 }
 
-/** The fields that may be written. The types already keep others out; this keeps out what came by way of a cast or `any`. */
+/**
+ * Returns the fields in a form that may be logged. The types already exclude other values; this also catches those that
+ * came through a cast or `any`.
+ */
 export function presentableFields(fields: LogFields): Record<string, string | number | boolean> {
   const result: Record<string, string | number | boolean> = {};
   for (const [name, value] of Object.entries(fields)) {
@@ -91,12 +94,12 @@ class PinoAdapter implements Logger {
   }
 }
 
-/** https://no-color.org: set to anything but nothing. */
+/** Returns false if NO_COLOR is set to a non-empty value (https://no-color.org). */
 export function wantsColours({ NO_COLOR = '' }: { readonly NO_COLOR?: string }): boolean {
   return NO_COLOR === '';
 }
 
-/** How a line of JSON is shown, or undefined to leave it as it is. pino-pretty is loaded only when it is needed. */
+/** Returns a function that pretty-prints a JSON line. pino-pretty is loaded only when it is needed. */
 async function prettifier(colorize: boolean): Promise<(line: string) => string> {
   const { prettyFactory } = await import('pino-pretty');
   return prettyFactory({
@@ -108,7 +111,7 @@ async function prettifier(colorize: boolean): Promise<(line: string) => string> 
   });
 }
 
-/** Opens the log of this thread. Lines that still wait when the thread exits are written then. */
+/** Opens this thread's log. Lines that are still buffered when the thread exits are written then. */
 export async function openLogger(options: LoggerOptions): Promise<LoggerHandle> {
   const { level, format, fields = {}, fd = 2 } = options;
   const onTerminal = isatty(fd);

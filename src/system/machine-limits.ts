@@ -1,18 +1,18 @@
-/** The limits that the operating system puts on this process: the memory of its cgroup, and its open files. */
+/** Reads the limits that the operating system puts on this process: the memory of its cgroup, and its open files. */
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { posix } from 'node:path';
 
 export interface MachineLimits {
-  /** Infinity if no cgroup limits the process to less than the machine has. */
+  /** The cgroup's memory limit, or Infinity if no cgroup limits the process to less than the machine has. */
   readonly memoryBytes: number;
-  /** Infinity if there is no limit, or it is unknown. */
+  /** The limit on open files, or Infinity if there is none or it is unknown. */
   readonly openFiles: number;
 }
 
 export const NO_LIMITS: MachineLimits = { memoryBytes: Infinity, openFiles: Infinity };
 
-/** Returns undefined for a file that does not exist. */
+/** Reads a text file, and returns undefined if it does not exist. */
 export type ReadText = (path: string) => string | undefined;
 
 const CGROUPS = '/sys/fs/cgroup';
@@ -27,9 +27,10 @@ export function readMachineLimits(): MachineLimits {
 }
 
 /**
- * The lowest limit of this process's cgroup and its ancestors, in cgroup v1 or v2. `process.constrainedMemory()` is not used, because it
- * ignores ancestors such as a pod or a systemd slice, and takes a v1 reservation for a limit. In a container the mount point is the
- * container's own cgroup, so the walk finds that even where the path is one of the host.
+ * Returns the lowest memory limit of this process's cgroup and its ancestors, in cgroup v1 or v2.
+ * `process.constrainedMemory()` is not used, because it ignores ancestors such as a pod or a systemd slice, and
+ * mistakes a v1 reservation for a limit. In a container the mount point is the container's own cgroup, so the walk
+ * finds that even if the path is one of the host.
  */
 export function cgroupMemoryBytes(read: ReadText): number {
   const files = (read('/proc/self/cgroup') ?? '').split('\n').flatMap((line) => {
@@ -50,7 +51,7 @@ function withAncestors(path: string): string[] {
   return path === '/' ? [path] : [path, ...withAncestors(posix.dirname(path))];
 }
 
-/** Words such as "max" and "unlimited" mean that there is none. */
+/** Parses a limit. Words such as "max" and "unlimited" mean that there is none. */
 function limitOf(text: string | undefined): number {
   const limit = Number(text);
   return limit > 0 ? limit : Infinity;

@@ -1,6 +1,6 @@
 /**
- * Timers and the clock as they were when the program was loaded. Test frameworks put others in their place, which stand still until a test moves
- * them: a client that used those would neither send anything nor give anything up.
+ * Captures the timers and the clock at load time. Test frameworks replace them with fakes that stand still until a test
+ * advances them, and a client that used those would neither send requests nor time out.
  */
 import type { Scheduler } from '../actors/runtime/scheduler.js';
 
@@ -8,7 +8,7 @@ export const { setTimeout, clearTimeout, setImmediate, queueMicrotask } = global
 
 const { performance } = globalThis;
 
-/** Of a clock that only goes forwards, in ms. */
+/** Returns the time of a monotonic clock, in ms. */
 export const nowMs = performance.now.bind(performance);
 
 export const realScheduler: Scheduler = {

@@ -1,12 +1,13 @@
 /**
- * Resident memory: the memory of a process that the operating system cannot reclaim without swap.
+ * Measures resident memory: the memory of a process that the operating system cannot reclaim without swap.
  *
- * On Linux this is `RssAnon` plus `RssShmem` of proc(5). File-backed pages, such as the program's code and LMDB's mapping, are left out
- * because the kernel drops them under pressure. Other systems do not report the parts, so there it is the whole resident set.
+ * On Linux this is `RssAnon` plus `RssShmem` of proc(5). File-backed pages, such as the program's code and LMDB's
+ * mapping, are left out because the kernel drops them under pressure. Other systems do not report the parts, so there
+ * it is the whole resident set.
  */
 import { readIfPresent } from './machine-limits.js';
 
-/** The resident memory of this process. */
+/** Returns the resident memory of this process. */
 export function ownResidentBytes(): number {
   return processResidentBytes('self') ?? process.memoryUsage.rss();
 }
@@ -17,7 +18,10 @@ export function processResidentBytes(pid: number | 'self'): number | undefined {
   return parseResidentBytes(readIfPresent(`/proc/${pid}/status`) ?? '');
 }
 
-/** Kernels before 4.5 and some sandboxes report only the total, which is then used. @param status the text of /proc/PID/status */
+/**
+ * Parses the resident memory. Kernels before 4.5 and some sandboxes report only the total, which is then used.
+ * @param status The text of /proc/PID/status.
+ */
 export function parseResidentBytes(status: string): number | undefined {
   const bytesOf = (field: string): number | undefined => {
     const kib = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1];

@@ -1,8 +1,8 @@
 /**
- * The one place where commands learn of SIGINT, SIGTERM and SIGHUP.
+ * The single place where commands receive SIGINT, SIGTERM and SIGHUP.
  *
- * Signals that arrive within a second count as one. A single Ctrl-C or `kill` often arrives twice: once by way of the process group, and
- * once forwarded by a wrapper such as npx, timeout or sudo. Only a later signal forces the exit.
+ * Signals that arrive within a second count as one. A single Ctrl-C or `kill` often arrives twice: once by way of the
+ * process group, and once forwarded by a wrapper such as npx, timeout or sudo. Only a later signal forces the exit.
  */
 import { constants } from 'node:os';
 import { STOP_SIGNALS } from './terminal.js';
@@ -10,13 +10,13 @@ import { STOP_SIGNALS } from './terminal.js';
 const SAME_SIGNAL_MS = 1_000;
 
 export interface StopHandler {
-  /** The first signal has arrived. */
+  /** Called for the first signal. */
   onStop(signal: NodeJS.Signals): void;
-  /** Another signal has arrived later. By default it terminates the process. */
+  /** Called for a later signal. By default that terminates the process. */
   onForce?(signal: NodeJS.Signals): void;
 }
 
-/** Signals go to the last one. */
+/** The registered handlers. Signals go to the last one. */
 const registrations: { readonly handler: StopHandler; isStopping: boolean }[] = [];
 const cleanups = new Set<() => void>();
 let isListening = false;
@@ -33,7 +33,7 @@ export function handleStopSignals(handler: StopHandler): () => void {
   };
 }
 
-/** As `handleStopSignals`, for a command that only reacts to Ctrl-C; other signals terminate it. */
+/** Works like `handleStopSignals`, for a command that reacts only to Ctrl-C. Other signals terminate it. */
 export function handleInterrupt(onInterrupt: () => void): () => void {
   return handleStopSignals({ onStop: (signal) => (signal === 'SIGINT' ? onInterrupt() : exitBySignal(signal)) });
 }
@@ -49,8 +49,8 @@ export function cleanUpOnExit(cleanup: () => void): () => void {
 }
 
 /**
- * Terminates the process as the signal's default action does. `process.exit` would first stop the control thread, and wait for it for
- * ever if that is within a transaction of its log.
+ * Terminates the process as the signal's default action does. `process.exit` would first stop the control thread, and
+ * wait for it forever if that thread is inside a log transaction.
  */
 export function exitBySignal(signal: NodeJS.Signals): void {
   // The first process of a container is immune to default actions.

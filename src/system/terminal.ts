@@ -1,4 +1,4 @@
-/** The terminal that a process was started from, if it was: it may be gone before the process is. */
+/** Handles the terminal from which the process was started, if any, which may disappear before the process exits. */
 import { closeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
@@ -6,13 +6,13 @@ const STANDARD = [0, 1, 2] as const;
 const onTerminal = STANDARD.filter((fd) => isatty(fd));
 
 /**
- * The signals that ask this process to stop. A hang-up (SIGHUP) does only where input or output is a terminal: `nohup` takes all three away
- * from it and has the signal ignored, which Node undoes as it starts.
+ * The signals that ask this process to stop. SIGHUP counts only if a standard stream is a terminal: `nohup` detaches
+ * all three from the terminal and ignores the signal, but Node resets that disposition at startup.
  */
 export const STOP_SIGNALS: readonly NodeJS.Signals[] =
   onTerminal.length > 0 ? ['SIGINT', 'SIGTERM', 'SIGHUP'] : ['SIGINT', 'SIGTERM'];
 
-/** To be called once, before anything else is done. */
+/** Call this once, before anything else. */
 export function watchTerminal(): void {
   if (onTerminal.length === 0) {
     process.on('SIGHUP', () => undefined);

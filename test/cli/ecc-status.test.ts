@@ -159,7 +159,7 @@ describe('cluster status', () => {
     expect(told(0, 2, false)).toBe(
       '3 shard positions of n3 are unassigned: no other node has free memory for them under its --max-memory',
     );
-    expect(told(3, 2)).toMatch(/^cluster /);
+    expect(told(3, 2)).toMatch(/^DEGRADED: cluster /);
     expect(told(0, 1)).toMatch(/^cluster /);
   });
 
@@ -215,7 +215,7 @@ test.each<[string, string, ClusterReport]>([
 });
 
 describe('cluster map', () => {
-  test('has a row for every group: who holds each position, and who leads it for him', () => {
+  test('has a row for every group: who holds each position, and who leads it for it', () => {
     const group = groupOf(newMap(2, 1));
     const joining = [{ ...life(2, 2), joinIndex: 8 }];
     const changed = { ...group, epoch: 2, inSync: [life(1), life(3)], joining, acting: [null, nodeId(3)] };

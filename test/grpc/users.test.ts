@@ -40,7 +40,7 @@ test.each<UserSetting>([
   expect(asked.pop()).toStrictEqual(setting);
 });
 
-test('a user is removed by name, and listed without what his passwords are made of', async () => {
+test('a user is removed by name, and listed without what its passwords are made of', async () => {
   await removeUser(address, 'app', 5_000);
   expect(asked.pop()).toBe('app');
   expect(await listUsers(address, 5_000)).toEqual([

@@ -89,7 +89,7 @@ test('keys that begin alike are listed page by page', async () => {
   expect(new Set([...first.keys, ...second.keys].map(({ key }) => key)).size).toBe(150);
 });
 
-test('nobody is shown a key that he may not read', async () => {
+test('nobody is shown a key that it may not read', async () => {
   set('mine:1', bytes('x'), { type: 'forever' });
   set('yours:1', bytes('x'), { type: 'forever' });
   const user = { name: 'default', role: 'read', passwords: [], needsNoPassword: true } as const;

@@ -126,7 +126,7 @@ describe('before it is known whether there are users', () => {
 describe('with users', () => {
   const root = user('root', 'admin');
 
-  test('whoever says nothing may do nothing, unless there is a default user for him', () => {
+  test('a client that says nothing may do nothing, unless there is a default user for it', () => {
     const access = accessFor(root);
     const silent = authContext(access);
     expect(() => silent.check(get('a'))).toThrow(expect.objectContaining({ code: 'NOT_AUTHENTICATED' }));
@@ -155,7 +155,7 @@ describe('with users', () => {
     expect(allowed).toEqual([['read'], ['read', 'write'], ['read', 'write', 'admin']]);
   });
 
-  test('keys are his by their prefix, also in transactions, scans and when all are deleted', async () => {
+  test('keys are its own by their prefix, also in transactions, scans and when all are deleted', async () => {
     const access = accessFor(root, user('shop', 'write', { prefixes: [bytes('shop:')] }));
     const shop = authContext(access);
     await shop.logIn('shop', 'right');
@@ -170,7 +170,7 @@ describe('with users', () => {
     expect(shop.visible(entries)).toEqual([entries[0]]);
   });
 
-  test('whoever may read may read several keys in one transaction', () => {
+  test('a client that may read may read several keys in one transaction', () => {
     const access = accessFor(root, user('default', 'read', { passwords: [], needsNoPassword: true }));
     const transactionOf = (...requests: KvRequest[]): KvRequest => {
       const parts = requests as Extract<KvRequest, { type: 'transaction' }>['requests'];
@@ -202,7 +202,7 @@ describe('with users', () => {
   });
 });
 
-test('a page is not for whoever has lost his user while it was made', async () => {
+test('a page is not for a client that has lost its user while it was made', async () => {
   const access = accessFor(user('root', 'admin'), user('shop', 'read', { prefixes: [bytes('shop:')] }));
   const entry = { key: bytes('other:1'), value: bytes(''), version: 1, ttlMs: null };
   const cache = new FakeCache(

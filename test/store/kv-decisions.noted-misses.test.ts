@@ -29,7 +29,7 @@ test('a miss is noted only when that is asked for, and only if there is no value
   expect(misses.answer({ type: 'get', key, notesMiss: true }, found)).toBe(found);
 });
 
-test('of those who have missed a key together, one stores his value', () => {
+test('of those who have missed a key together, one stores its value', () => {
   const misses = new NotedMisses(1);
   const [first, second] = [noteIn(misses), noteIn(misses)];
   expect([isKnown(misses, second), isKnown(misses, first)]).toEqual([true, false]);

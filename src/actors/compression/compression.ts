@@ -1,4 +1,7 @@
-/** All that compresses values at a node: the dictionaries of the cluster, what packs with them, and who makes new ones. In both modes. */
+/**
+ * Wires up value compression on a node, in both modes: the cluster's dictionaries, the packer that uses them, and the
+ * maker of new dictionaries.
+ */
 import { assert } from '../../base/assert.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
@@ -21,33 +24,33 @@ import type { Scheduler } from '../runtime/scheduler.js';
 import { DICTIONARY_TIMINGS, DictionaryMaker, type DictionaryTimings } from './dictionary-maker.js';
 import { type CompressionRules, NO_COMPRESSION, PackedWrites } from './packed-writes.js';
 
-/** Before it nodes may not know dictionaries. */
+/** The first cluster version in which all nodes support dictionaries. */
 const COMPRESSION_CLUSTER_VERSION = 2;
-/** Of a proposal of which nobody waits to hear. */
+/** The ticket of a proposal whose outcome no caller waits for. */
 const NO_TICKET = 0;
 
-/** What a node is started with. */
+/** The compression options that a node is started with. */
 export interface CompressionOptions {
   readonly rules: CompressionRules;
-  /** From 0 to below 1. */
+  /** Returns a random number in [0, 1). */
   random(): number;
-  /** On another thread. */
+  /** Runs a dictionary trial on another thread. */
   tryDictionary(job: TrialJob): Promise<Trial>;
   readonly timings?: DictionaryTimings;
-  /** Records that packing anew looks at in one go. */
+  /** The number of records that recompression examines per step. */
   readonly looksAtOnce?: number;
 }
 
 export interface CompressionDeps {
-  /** Undefined: values are read, and stay as they are. */
+  /** If undefined, values can be read but are never compressed or recompressed. */
   readonly options: CompressionOptions | undefined;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** What fits a record; the largest value that is not stored in fragments. */
+  /** The largest value that fits in one record, and so is not stored in fragments. */
   readonly mostBytes?: number;
   readonly view: () => ClusterView | undefined;
-  /** That this node may read. */
+  /** Returns the stores that this node may read. */
   readonly stores: () => readonly SegmentStore[];
   readonly submit: (requests: ControlRequests, onTaken: () => void) => void;
 }
@@ -57,7 +60,7 @@ export class Compression {
   readonly writes: PackedWrites;
   private readonly keeper = new DictionaryKeeper(this.packer);
   private readonly maker: DictionaryMaker | undefined;
-  /** In raft mode. */
+  /** Drives recompression in raft mode. */
   readonly repacking: LoggedRepacking;
   private readonly looksAtOnce: number | undefined;
 
@@ -99,7 +102,7 @@ export class Compression {
     });
   }
 
-  /** For a store that this node leads from now on. */
+  /** Creates the recompression state for a store of which this node has just become primary or leader. */
   newRepacking(): Repacking {
     return new Repacking(this.packer, this.looksAtOnce);
   }
@@ -116,7 +119,7 @@ export class Compression {
     this.keeper.onDictionaries(index, dictionaries);
   }
 
-  /** Everything up to `index` has been applied here. */
+  /** Reports that this node has applied the log up to `index`. */
   onApplied(index: number): void {
     this.keeper.onApplied(index);
   }
@@ -125,19 +128,19 @@ export class Compression {
 interface LoggedRepackingDeps {
   newRepacking(): Repacking;
   readonly writes: Pick<PackedWrites, 'pack'>;
-  /** What this node has applied. */
+  /** Returns the store with the state that this node has applied. */
   store(): SegmentStore;
   dictionaries(): Dictionaries;
   propose(command: DictionaryCommand): void;
 }
 
 /**
- * Repacking (store/segments/repacking.ts) in raft mode: replicas hold equal bytes, so the leader proposes how values are stored anew, a few at a time, and when
- * nothing needs an earlier dictionary any more, that it goes.
+ * Recompression (store/segments/repacking.ts) in raft mode. Replicas hold identical bytes, so the leader proposes the
+ * re-encoded values through the log, a few at a time. It proposes to drop an earlier dictionary once no value needs it.
  */
 export class LoggedRepacking {
   private readonly deps: LoggedRepackingDeps;
-  /** While this node leads; another leader may have changed anything before. */
+  /** Set only while this node is the leader, because another leader may have changed anything before. */
   private repacking: Repacking | undefined;
 
   constructor(deps: LoggedRepackingDeps) {
@@ -149,8 +152,9 @@ export class LoggedRepacking {
   }
 
   /**
-   * What is to be logged next, if anything. To be asked while this node leads, once the last that it gave has been applied. Nothing but an empty list
-   * comes after a dictionary was asked to go: once that is applied, so is this, and a log that lags behind is not asked again and again.
+   * Returns the next writes to log, if any. Call it while this node is leader, after the previous result has been
+   * applied. After proposing to drop a dictionary it returns an empty list: once that list is applied, so is the drop,
+   * which avoids repeating the proposal while the log lags.
    */
   next(): readonly LoggedWrite[] | undefined {
     const { writes: packed } = this.deps;
@@ -174,13 +178,13 @@ export class LoggedRepacking {
 }
 
 /**
- * Brings the dictionaries of the cluster to the packer of this node. One that is gone is still known here until everything is applied that stood in the
- * log before: it may be packed with it (I22).
+ * Passes the cluster's dictionaries to this node's packer. A dropped dictionary is kept until all earlier log entries
+ * are applied, because they may be compressed with it (I22).
  */
 class DictionaryKeeper {
   private readonly packer: ValuePacker;
   private latest: Dictionaries = NO_DICTIONARIES;
-  /** From when on `latest` holds. */
+  /** The log index from which `latest` is in effect. */
   private index = 0;
   private isTidy = true;
 
@@ -199,7 +203,7 @@ class DictionaryKeeper {
     this.packer.take(dictionaries.list, dictionaries.open);
   }
 
-  /** Everything up to `index` has been applied here. */
+  /** Called when all entries up to `index` have been applied on this node. */
   onApplied(index: number): void {
     if (this.isTidy || index < this.index) return;
     this.isTidy = true;

@@ -1,6 +1,7 @@
 /**
- * Sees to it that the cluster has a dictionary that suits its values. While this node leads Raft, it has one made from values that it holds, and offers
- * it to the log if it saves enough; later now and then another one, since what is cached changes.
+ * Keeps the cluster's compression dictionary suited to its values. While this node is Raft leader, it trains a
+ * dictionary on local values and proposes it if it saves enough space. It retrains periodically, because the cached
+ * data changes.
  */
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
@@ -11,16 +12,22 @@ import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
 export interface DictionaryTimings {
-  /** Between two looks whether something is to be done. */
+  /** The interval between checks for pending work. */
   readonly lookMs: number;
-  /** Until the next trial, when the last dictionary was of no use, and when there is one. */
+  /**
+   * The delay until the next trial: `againMs` if the last dictionary was not useful, `renewMs` if a dictionary is in
+   * use.
+   */
   readonly againMs: number;
   readonly renewMs: number;
-  /** Sooner where much has been written since, and after each trial in vain twice as late. */
+  /**
+   * The shorter delay that applies if much has been written since the last trial. It doubles after each unsuccessful
+   * trial.
+   */
   readonly changedMs: number;
-  /** With less stored here there is nothing to save. */
+  /** The minimum of locally stored bytes at which compression is worth trying. */
   readonly leastStoredBytes: number;
-  /** Of values, for one trial. */
+  /** The bytes of values sampled for one trial. */
   readonly sampleBytes: number;
 }
 
@@ -33,25 +40,27 @@ export const DICTIONARY_TIMINGS: DictionaryTimings = {
   sampleBytes: 4 * 1024 * 1024,
 };
 
-/** So much of what is stored counts as a change of it. */
+/** The fraction of the stored data that must change for the data to count as changed. */
 const CHANGED_SHARE = 1 / 4;
-/** A new dictionary keeps at most so much of what values take with the present one. */
+/**
+ * A new dictionary is adopted only if it shrinks values to at most this fraction of their size under the current one.
+ */
 const WORTH_CHANGING = 0.9;
 
 export interface DictionaryMakerDeps {
-  /** This node packs values. */
+  /** Whether this node compresses values. */
   readonly isOn: boolean;
   readonly timings: DictionaryTimings;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
-  /** Whether this node leads Raft, in a cluster whose nodes all know dictionaries. */
+  /** Returns whether this node is Raft leader and all nodes of the cluster support dictionaries. */
   readonly leads: () => boolean;
   readonly dictionaries: () => Dictionaries;
-  /** That this node may read. */
+  /** Returns the stores that this node may read. */
   readonly stores: () => readonly SegmentStore[];
-  /** From 0 to below 1. */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
-  /** On another thread. */
+  /** Runs a dictionary trial on another thread. */
   tryDictionary(job: TrialJob): Promise<Trial>;
   propose(command: DictionaryCommand): void;
 }
@@ -60,12 +69,12 @@ export class DictionaryMaker {
   private readonly deps: DictionaryMakerDeps;
   private cancel: () => void = () => undefined;
   private nextTrialMs = -Infinity;
-  /** Where what is stored has changed. */
+  /** The earliest time of the next trial if the stored data has changed. */
   private nextIfChangedMs = -Infinity;
   private pauseMs: number;
-  /** Segments that had been opened at the last trial. */
+  /** The number of segments that had been opened at the last trial. */
   private openedBefore = 0;
-  /** Bytes that were live then. */
+  /** The number of live bytes at the last trial. */
   private storedBefore = 0;
   private isTrying = false;
   private stopped = false;

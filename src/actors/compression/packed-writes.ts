@@ -1,18 +1,21 @@
-/** Packs the values of sets where they are decided: before they are logged, so that everything behind that handles fewer bytes. */
+/**
+ * Compresses the values of set requests on the node that executes them. This happens before they are logged, so that
+ * all later stages handle fewer bytes.
+ */
 import type { Counter, Metrics } from '../../base/metrics.js';
 import type { ValuePacker } from '../../compression/value-packer.js';
 import type { KeyWrite } from '../../store/requests.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
 
-/** Of this node. */
+/** This node's compression settings. */
 export interface CompressionRules {
   readonly isOn: boolean;
-  /** Values of keys that begin so are never packed. */
+  /** Values of keys with one of these prefixes are never compressed. */
   readonly exceptPrefixes: readonly Uint8Array[];
 }
 
-/** Of all values that were compressed here. */
+/** Totals over all values compressed on this node. */
 export interface PackedTotals {
   readonly rawBytes: number;
   readonly storedBytes: number;
@@ -24,7 +27,7 @@ export const NO_COMPRESSION: CompressionRules = { isOn: false, exceptPrefixes: [
 export interface PackedWritesDeps {
   readonly packer: ValuePacker;
   readonly rules: CompressionRules;
-  /** What fits a record. */
+  /** The largest value that fits in one record. */
   readonly mostBytes: number;
   readonly metrics: Metrics;
 }
@@ -59,7 +62,7 @@ export class PackedWrites {
     return { ...write, requests: write.requests.map((part) => (part.type === 'set' ? this.packed(part) : part)) };
   }
 
-  /** What is to be stored of the value; undefined: it stays as it is. */
+  /** Returns the compressed value, or undefined if the value is to be stored unchanged. */
   pack(key: Uint8Array, value: Uint8Array): Uint8Array | undefined {
     const { packer, rules, mostBytes } = this.deps;
     if (!rules.isOn || packer.number === 0 || this.isExcepted(key)) return undefined;

@@ -1,7 +1,8 @@
 /**
- * What the log says of the cluster, as far as it has been committed here: the list of nodes, the configuration in force, the
- * cluster id, the users, the dictionaries and, in ecc mode, the cluster map. Fed by the Raft state machine in the order of the log, and told to those who depend on it: the node's identity and the
- * history from which snapshots are described.
+ * Holds the cluster state as of the last locally committed log entry: the member list, the current Raft configuration,
+ * the cluster id, the users, the dictionaries and, in ecc mode, the cluster map. The Raft state machine feeds it in log
+ * order. Changes are passed on to its dependents: the node's identity and the history from which snapshot descriptions
+ * are built.
  */
 import { ENTRY_KIND } from '../../base/entry-kind.js';
 import { applyMapCommand } from '../../cluster/map/apply-map-command.js';
@@ -44,7 +45,7 @@ export class ClusterState {
     return this.configuration;
   }
 
-  /** Takes the state with which the log begins. Returns the index that it is of. */
+  /** Loads the state at the start of the log and returns its index. */
   begin(): number {
     const { log } = this.deps;
     const snapshot = log.snapshot();
@@ -67,7 +68,7 @@ export class ClusterState {
     this.onConfiguration(entry.index);
   }
 
-  /** A snapshot has been received and takes the place of the whole state. */
+  /** Replaces the entire state with a received snapshot. */
   onSnapshot(snapshot: Snapshot): void {
     this.configuration = snapshot.metadata.confState;
     this.restoreTables(snapshot);
@@ -84,7 +85,7 @@ export class ClusterState {
     this.publishDictionaries(snapshot === 'unavailable' ? 0 : snapshot.metadata.index);
   }
 
-  /** Before what is read with them, and after what was written without them. */
+  /** Must be emitted before the entries that are read with these dictionaries, and after those written without them. */
   private publishDictionaries(index: number): void {
     this.deps.emit({ type: 'dictionaries', index, dictionaries: this.dictionaries.current });
   }
@@ -110,7 +111,7 @@ export class ClusterState {
     });
   }
 
-  /** The data side is to begin with the file of the log's snapshot. */
+  /** Tells the data side to start from the file of the log's snapshot. */
   private restore(): void {
     const { log, snapshots } = this.deps;
     const snapshot = log.snapshot();
@@ -123,68 +124,80 @@ export class ClusterState {
   }
 }
 
-/** The dictionaries as this node has applied them, fed from committed entries and snapshots. See cluster/dictionaries/dictionaries.ts. */
+/**
+ * The dictionaries as applied on this node, built from committed entries and snapshots. See
+ * cluster/dictionaries/dictionaries.ts.
+ */
 class DictionaryTable {
   private dictionaries: Dictionaries = NO_DICTIONARIES;
 
-  /** As they are now; that does not change afterwards. */
+  /** The current dictionaries. The returned value is never mutated. */
   get current(): Dictionaries {
     return this.dictionaries;
   }
 
-  /** Whether `entry` was for this table. Throws MalformedBytes for a committed entry that cannot be read. */
+  /** Returns whether `entry` was for this table. Throws MalformedBytes if a committed entry cannot be decoded. */
   onEntry(entry: Entry): boolean {
     if (entry.type !== 'normal' || entry.data[0] !== ENTRY_KIND.dictionaries) return false;
     this.dictionaries = applyDictionaryCommand(this.dictionaries, decodeDictionaryCommand(entry.data));
     return true;
   }
 
-  /** Takes the state of a snapshot; of none at all, the state before the first entry. Throws MalformedBytes. */
+  /** Restores the state of a snapshot or, without a snapshot, the initial state. Throws MalformedBytes. */
   restore(snapshot: Snapshot | 'unavailable'): void {
     const none = snapshot === 'unavailable' || snapshot.metadata.index === 0;
     this.dictionaries = none ? NO_DICTIONARIES : decodeDescription(snapshot.data).dictionaries;
   }
 }
 
-/** The cluster map as this node has applied it, fed from committed entries and snapshots. Stays empty in raft mode. */
+/** The cluster map as applied on this node, built from committed entries and snapshots. It stays empty in raft mode. */
 export class MapTable {
   private map: ClusterMap = EMPTY_MAP;
 
-  /** As it is now; it does not change afterwards. */
+  /** The current map, as an immutable value. */
   get current(): ClusterMap {
     return this.map;
   }
 
-  /** Whether `entry` was for this table. Throws MalformedBytes for a committed entry that cannot be read. */
+  /**
+   * Applies `entry` if it belongs to this table, and returns whether it does.
+   * @throws MalformedBytes if a committed entry cannot be decoded.
+   */
   onEntry(entry: Entry): boolean {
     if (entry.type !== 'normal' || entry.data[0] !== ENTRY_KIND.map) return false;
     this.map = applyMapCommand(this.map, decodeMapCommand(entry.data), entry.index);
     return true;
   }
 
-  /** Takes the state of a snapshot; of none at all, the state before the first entry. Throws MalformedBytes. */
+  /**
+   * Restores the state from a snapshot, or resets it to the initial state if there is none.
+   * @throws MalformedBytes
+   */
   restore(snapshot: Snapshot | 'unavailable'): void {
     const none = snapshot === 'unavailable' || snapshot.metadata.index === 0;
     this.map = none ? EMPTY_MAP : decodeDescription(snapshot.data).map;
   }
 }
 
-/** The users as this node has applied them, fed from committed entries and snapshots. See cluster/users/users.ts. */
+/** The users as applied on this node, built from committed entries and snapshots. See cluster/users/users.ts. */
 export class UserTable {
   private users: Users = NO_USERS;
   private index = 0;
 
-  /** As they are now; that does not change afterwards. */
+  /** The current users, as an immutable value. */
   get current(): Users {
     return this.users;
   }
 
-  /** Of the last command, or of the snapshot that came after it. */
+  /** The log index of the last user command, or of a later snapshot. */
   get lastIndex(): number {
     return this.index;
   }
 
-  /** Whether `entry` was for this table. Throws MalformedBytes for a committed entry that cannot be read. */
+  /**
+   * Applies `entry` if it belongs to this table, and returns whether it does.
+   * @throws MalformedBytes if a committed entry cannot be decoded.
+   */
   onEntry(entry: Entry): boolean {
     if (entry.type !== 'normal' || entry.data[0] !== ENTRY_KIND.users) return false;
     this.users = applyUserCommand(this.users, decodeUserCommand(entry.data));
@@ -192,7 +205,10 @@ export class UserTable {
     return true;
   }
 
-  /** Takes the state of a snapshot; of none at all, the state before the first entry. Throws MalformedBytes. */
+  /**
+   * Restores the state from a snapshot, or resets it to the initial state if there is none.
+   * @throws MalformedBytes
+   */
   restore(snapshot: Snapshot | 'unavailable'): void {
     const none = snapshot === 'unavailable' || snapshot.metadata.index === 0;
     this.users = none ? NO_USERS : decodeDescription(snapshot.data).users;

@@ -1,15 +1,17 @@
 /**
- * Something to be done every so often that goes along with whatever wakes the thread at about that time. A wake-up, and a message of its
- * own, cost a node much more than what is done in it, and a node in which nothing happens has nothing else to do.
+ * A periodic timer that piggybacks on other wake-ups of the thread at about the same time. A separate wake-up and
+ * message cost much more than the task itself, and they are all that an idle node does.
  */
 import type { Scheduler } from '../runtime/scheduler.js';
 
-/** Of a period: from when on it goes along with others. */
+/** The fraction of a period after which the task may piggyback on another wake-up. */
 const EARLIEST = 0.75;
 
 export interface CompanionTimes {
   readonly periodMs: number;
-  /** After which it goes by itself; Infinity: whoever calls `onAwake` does so often enough. */
+  /**
+   * The delay after which the task runs on its own timer. Infinity means that the owner calls `onAwake` often enough.
+   */
   readonly latestMs: number;
 }
 
@@ -17,12 +19,15 @@ export class CompanionTimer {
   private readonly scheduler: Scheduler;
   private readonly times: CompanionTimes;
   private readonly task: () => void;
-  /** Infinity while stopped. */
+  /** The time of the last run, or Infinity while stopped. */
   private lastMs = Infinity;
-  /** Undefined while none is planned. It may fire too early: to plan it anew each time would be another wake-up. */
+  /**
+   * Undefined while no timer is scheduled. The timer may fire early, because rescheduling it every time would cost
+   * another wake-up.
+   */
   private stopTimer: (() => void) | undefined;
 
-  /** @param task done at once by `start`, and about every `periodMs` from then on */
+  /** @param task Run immediately by `start`, and about every `periodMs` afterwards. */
   constructor(scheduler: Scheduler, times: CompanionTimes, task: () => void) {
     this.scheduler = scheduler;
     this.times = times;
@@ -35,7 +40,7 @@ export class CompanionTimer {
     this.task();
   }
 
-  /** The thread is awake, and others do something. */
+  /** Runs the task if it is nearly due, since the thread is awake for other work anyway. */
   onAwake(): void {
     if (this.scheduler.nowMs() - this.lastMs >= this.times.periodMs * EARLIEST) this.start();
   }

@@ -1,9 +1,10 @@
 /**
- * The control side of a node: Raft, its log, the list of nodes, and the node's way into the cluster. Owned by the main
- * thread, which hands it proposals and reads in batches and is told by ControlEvents what became of them.
+ * The control side of a node: Raft, its log, the member list, and joining the cluster. The main thread owns this actor,
+ * submits proposals and reads in batches, and receives the outcomes as ControlEvents.
  *
- * Its life: `Founding` finds the node's place (a data folder that has one skips that), then the node is a `Participant` until the
- * end. All handlers are synchronous, so whatever calls them — mailbox, transport, timer — finds consistent state.
+ * Lifecycle: `Founding` enrolls the node in a cluster (skipped if the data directory is already enrolled), and the node
+ * then remains a `Participant` until it stops. All handlers are synchronous, so every caller (mailbox, transport,
+ * timer) sees consistent state.
  */
 import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
@@ -48,9 +49,9 @@ export class ControlActor implements PeerHandler {
   private readonly snapshots: SnapshotKeeper;
   private readonly mainWatchdog: MainWatchdog;
   private readonly logWatch: LogWatch | undefined;
-  /** While the node looks for its place. */
+  /** Set until the node has enrolled in a cluster. */
   private founding: Founding | undefined;
-  /** From when it has one. */
+  /** Set once the node has enrolled in a cluster. */
   private participant: Participant | undefined;
   private readonly knownPeers: KnownPeers;
   private readonly gate: PeerGate;
@@ -129,7 +130,7 @@ export class ControlActor implements PeerHandler {
     });
   }
 
-  /** Begins to take part. Called once, when the transport listens. */
+  /** Starts the actor. Called once, when the transport is listening. */
   start(): void {
     this.clock.start();
     if (this.identity.raftId !== 0) {
@@ -163,7 +164,8 @@ export class ControlActor implements PeerHandler {
   }
 
   /**
-   * Proposals and reads of one turn, answered by events. Where a proposal stands is of interest once something is committed there.
+   * Submits the proposals and reads of one event-loop iteration; the replies are events. A proposal's log position is
+   * reported lazily, because it matters only once an entry is committed there.
    */
   submit(requests: ControlRequests): void {
     const { incarnation } = this.options.speaker;
@@ -177,7 +179,10 @@ export class ControlActor implements PeerHandler {
     }
   }
 
-  /** In ecc mode: what the main thread has to say to the leader from now on. Renewed as it changes. */
+  /**
+   * Sets what heartbeats report to the leader for the main thread, in ecc mode. Called again whenever the report
+   * changes.
+   */
   report(report: DataReport): void {
     this.participant?.onReport(report);
   }
@@ -193,41 +198,44 @@ export class ControlActor implements PeerHandler {
     this.participant?.discovery.requestFailover(request);
   }
 
-  /** In ecc mode: the main thread answers nothing any more, though the process goes on until it has written its memory. */
+  /**
+   * Stops the heartbeats in ecc mode. The main thread no longer serves requests, but the process keeps running until it
+   * has written its memory to disk.
+   */
   endHeartbeats(): void {
     this.participant?.endHeartbeats();
   }
 
-  /** The cut that was asked for by `snapshot-due` is durable, or could not be made. */
+  /** Reports that the snapshot requested by `snapshot-due` is durable, or (undefined) could not be written. */
   snapshotWritten(written: WrittenSnapshot | undefined): void {
     if (written === undefined) this.snapshots.onNotWritten();
     else this.snapshots.onWritten(written);
   }
 
-  /** What the Raft core says of itself; undefined while the node has no place. */
+  /** Returns the status of the Raft core, or undefined until the node is enrolled. */
   status(): NodeStatus | undefined {
     return this.participant?.status();
   }
 
-  /** Snapshots that this node sends, by raft id of the follower. */
+  /** Returns the snapshots that this node is sending, by the follower's raft id. */
   snapshotsInFlight(): readonly SnapshotSending[] {
     return this.traffic.sending;
   }
 
   /**
-   * Takes a node out of the cluster for good; in ecc mode out of its groups first, if it is up. Resolves when that is in force; rejects as
-   * NodeDrains.drain and Membership.remove do.
+   * Removes a node from the cluster permanently. In ecc mode a running node is first drained from its groups. Resolves
+   * when the removal has been applied; rejects like NodeDrains.drain and Membership.remove.
    */
   async removeNode(nodeId: string): Promise<void> {
     await this.placed().leading().membership.remove(nodeId);
   }
 
-  /** Lets a node of this name, which the cluster does not know yet, join when it comes. */
+  /** Allows a node with this name, still unknown to the cluster, to join later. */
   async expectNode(nodeId: string): Promise<void> {
     await this.placed().leading().membership.expect(nodeId);
   }
 
-  /** Changes which events of keys are published; the cluster has a version that knows it. */
+  /** Sets which keyspace events are published. The cluster version must already support this. */
   async setKeyEvents(letters: string): Promise<void> {
     await this.placed().leading().membership.setKeyEvents(letters);
   }
@@ -236,7 +244,7 @@ export class ControlActor implements PeerHandler {
     await this.placed().leading().membership.setPersist(persist);
   }
 
-  /** Changes a user, or adds one. Resolves when that is in force; rejects as UserAdmin does. */
+  /** Changes or adds a user. Resolves when the change has been applied; rejects like UserAdmin. */
   async changeUser(change: UserChange): Promise<void> {
     await this.placed().leading().users.change(change);
   }
@@ -245,28 +253,28 @@ export class ControlActor implements PeerHandler {
     await this.placed().leading().users.remove(name);
   }
 
-  /** As they are now. Throws NO_LEADER. */
+  /** Returns the current users. Throws NO_LEADER. */
   users(): Users {
     this.placed().leading();
     return this.state.users.current;
   }
 
-  /** ecc mode: what declaring the loss of the groups that are lost would do now. Throws NO_LEADER. */
+  /** Previews the effect of declaring the loss of the lost groups now (ecc mode). Throws NO_LEADER. */
   previewLosses(): readonly LossPreview[] {
     return this.placed().leadingLosses().preview();
   }
 
-  /** Declares losses as they were previewed. Resolves when that is in force; rejects as DataLosses.accept does. */
+  /** Declares losses as previewed. Resolves when the declaration has been applied; rejects like DataLosses.accept. */
   async acceptLosses(losses: readonly GroupEpoch[]): Promise<void> {
     await this.placed().leadingLosses().accept(losses);
   }
 
-  /** Nobody needs to be told any more of the losses so far. Resolves when that is in force. */
+  /** Acknowledges all losses so far, so that they are no longer reported. Resolves when that has been applied. */
   async acknowledgeLosses(): Promise<void> {
     await this.placed().leadingLosses().acknowledge();
   }
 
-  /** Hands leadership to the best other voter, if this node leads. False when there is nobody to take over. */
+  /** Transfers leadership to the best other voter, if this node is leader. Returns false if there is no candidate. */
   handOverLeadership(): boolean {
     return this.participant?.handOverLeadership() ?? false;
   }
@@ -291,7 +299,7 @@ export class ControlActor implements PeerHandler {
     this.getToKnow(speaker);
   }
 
-  /** Throws NODE_ID_IN_USE for a copy of a node that is up. */
+  /** Records a peer's identity. Throws NODE_ID_IN_USE if the peer is a duplicate of a running node. */
   private getToKnow(speaker: NodeIdentity): void {
     // Without a place of its own this node cannot tell whose it is.
     if (this.participant === undefined || this.disposed) return;
@@ -361,7 +369,7 @@ export class ControlActor implements PeerHandler {
     this.onMembersChanged();
   }
 
-  /** Throws NO_LEADER. */
+  /** Returns the participant. Throws NO_LEADER if the node has not enrolled yet. */
   private placed(): Participant {
     if (this.participant === undefined) throw notLeading();
     return this.participant;
@@ -385,7 +393,10 @@ export class ControlActor implements PeerHandler {
     this.emitView();
   }
 
-  /** I38: a node that cannot write its log cannot apply the map either. It falls silent, so that the others go on without it. */
+  /**
+   * I38: a node that cannot write its log cannot apply the map either. It goes silent so that the other nodes continue
+   * without it.
+   */
   private get isLogOverdue(): boolean {
     return this.logWatch?.check(this.deps.scheduler.nowMs()) === true;
   }
@@ -414,13 +425,13 @@ export class ControlActor implements PeerHandler {
   }
 }
 
-/** For what only has to be said some time. */
+/** The maximum delay of events that are not urgent. */
 export const PATIENCE_MS = 20;
 
 /**
- * Events on their way to the main thread, in the order in which they happened. A message to another thread and the wake-up that
- * it means cost more than most of what is said, so that what nobody waits for leaves with the next event that somebody
- * does wait for, PATIENCE_MS later at the latest.
+ * Queues events for the main thread, in order. A cross-thread message and the wake-up that it causes cost more than
+ * handling most events. Non-urgent events therefore go out with the next urgent one, or after PATIENCE_MS at the
+ * latest.
  */
 export class EventOutbox {
   private readonly scheduler: Scheduler;
@@ -428,25 +439,25 @@ export class EventOutbox {
   private waiting: ControlEvent[] = [];
   private cancelTimer: (() => void) | undefined;
 
-  /** @param send takes an event at once. */
+  /** @param send Delivers an event immediately. */
   constructor(scheduler: Scheduler, send: (event: ControlEvent) => void) {
     this.scheduler = scheduler;
     this.send = send;
   }
 
-  /** Sends the event now, behind those that have waited. */
+  /** Sends the event immediately, after any queued events. */
   emit(event: ControlEvent): void {
     this.flush();
     this.send(event);
   }
 
-  /** Nobody waits for this one. */
+  /** Queues a non-urgent event. */
   emitLater(event: ControlEvent): void {
     this.waiting.push(event);
     this.flushLater();
   }
 
-  /** Sends everything that waits. */
+  /** Sends all queued events. */
   flush(): void {
     this.cancelTimer?.();
     this.cancelTimer = undefined;

@@ -1,6 +1,6 @@
 /**
- * The messages between control threads other than Raft's, and the encoding of cluster version 1, which has heartbeats only: one byte for
- * the kind, then the message. Later versions use protobuf (grpc/peer/control-messages.ts).
+ * Defines the non-Raft messages between control threads, and their encoding in cluster version 1, which has only
+ * heartbeats: one byte for the kind, then the message. Later versions use protobuf (grpc/peer/control-messages.ts).
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import type { DiscoveryMessage } from '../../cluster/discovery/directory.js';
@@ -32,7 +32,7 @@ export function encodeControlMessage(message: HeartbeatMessage): Uint8Array<Arra
   return bytes;
 }
 
-/** Throws MalformedBytes. */
+/** @throws MalformedBytes */
 export function decodeControlMessage(bytes: Uint8Array): HeartbeatMessage {
   const body = bytes.subarray(1);
   switch (bytes[0]) {

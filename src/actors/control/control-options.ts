@@ -1,4 +1,6 @@
-/** What a control actor is given: its settings, the parts that connect it with the world, and its work from the main thread. */
+/**
+ * Defines the inputs of the control actor: its settings, its I/O dependencies, and the requests from the main thread.
+ */
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import type { EccTimings } from '../../cluster/leases/ecc-timings.js';
@@ -17,11 +19,11 @@ export interface ControlTimings {
   readonly tickMs: number;
   readonly heartbeatTicks: number;
   readonly electionTicks: number;
-  /** A main thread that has not run for so long is taken for hung. Longer than an election takes. */
+  /** The main thread counts as hung if it has not run for this long. The value is longer than an election takes. */
   readonly hangMs: number;
 }
 
-/** What is under way at a time; see RaftConfig for each. */
+/** Limits on the data in flight. RaftConfig documents each field. */
 export interface FlowLimits {
   readonly maxAppendBytes: number;
   readonly maxInflightAppends: number;
@@ -38,74 +40,83 @@ export const DEFAULT_FLOW: FlowLimits = {
   maxCommittedBytesPerReady: LIMITS.maxCommittedBytesPerReady,
 };
 
-/** Plain data. */
+/** The options of ecc mode, as plain data. */
 export interface EccOptions {
-  /** Data and parity positions of a group. */
+  /** The numbers of data (`k`) and parity (`m`) positions in a group. */
   readonly k: number;
   readonly m: number;
   readonly timings: EccTimings;
-  /** For each node of a new cluster so many; GROUPS_PER_NODE if left out. */
+  /** The number of groups per node in a new cluster. Defaults to GROUPS_PER_NODE. */
   readonly groupsPerNode?: number;
-  /** What this node does about a lost group while it leads; `wait` if left out. */
+  /** How this node handles a lost group while it is leader. Defaults to `wait`. */
   readonly onLoss?: LossPolicy;
-  /** How long a node is away until this node, while it leads, gives its places to others and takes its vote; 0 or left out: for ever. */
+  /**
+   * How long a node may be down before this node, as leader, reassigns its shard positions and revokes its vote. 0 or
+   * omitted means never.
+   */
   readonly replaceAfterMs?: number;
-  /** What fails together with this node (cluster/placement/zones.ts); empty if left out. */
+  /** This node's failure domain (cluster/placement/zones.ts). Defaults to empty. */
   readonly zone?: string;
-  /** What heartbeats say of them until the main thread reports: a life that names none may lead to a cold start. */
+  /**
+   * The saved incarnations that heartbeats report until the main thread's first report. An incarnation that names none
+   * may cause a cold start.
+   */
   readonly resumes?: readonly SavedIncarnation[];
 }
 
-/** Plain data. */
+/** The settings of the control actor, as plain data. */
 export interface ControlOptions {
-  /** This node's addresses and names; raft id and cluster id are filled in from the log. */
+  /** This node's addresses and names. The raft id and cluster id are filled in from the log. */
   readonly speaker: NodeIdentity;
-  /** First members. */
+  /** The founding members. */
   readonly founders: readonly Founder[];
-  /** Whether it is to take the place of the node of its name though it comes from another address; false if left out. */
+  /** Whether this node replaces the member of the same name even though its address differs. Defaults to false. */
   readonly replaces?: boolean;
   readonly timings: ControlTimings;
-  /** Those of LIMITS if left out. */
+  /** Defaults to the values in LIMITS. */
   readonly flow?: FlowLimits;
   readonly seed: number;
   readonly snapshots: SnapshotPolicy;
-  /** In ecc mode only. */
+  /** Set only in ecc mode. */
   readonly ecc?: EccOptions;
 }
 
 export interface ControlDeps {
   readonly log: RaftLog;
-  /** Where the thread that writes the log publishes what it does (log-watch.ts). Left out if the control thread writes it. */
+  /**
+   * Shared memory in which the log-writing thread publishes its activity (log-watch.ts). Omitted if the control thread
+   * writes the log itself.
+   */
   readonly logActivity?: SharedArrayBuffer;
   readonly transport: PeerTransport;
   readonly files: SnapshotFiles;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
-  /** 32 fresh hexadecimal digits; called at most once per election won before there is a cluster. */
+  /** Returns 32 fresh hexadecimal digits. Called at most once per election won before the cluster exists. */
   readonly newClusterId: () => string;
-  /** Changes several times within `timings.hangMs` as long as the main thread runs. */
+  /** Returns a number that changes several times within `timings.hangMs` as long as the main thread is running. */
   readonly mainLiveness: () => number;
-  /** In ecc mode: shows the main thread until when this node may answer by itself. */
+  /** Publishes to the main thread the lease under which this node may reply from local state (ecc mode). */
   readonly publishLease: (grant: LeaseGrant) => void;
-  /** Releases log and transport; called last. */
+  /** Closes the log and the transport. Called last. */
   readonly close: () => Promise<void>;
 }
 
-/** One turn's worth of work from the main thread. */
+/** The main thread's requests from one event-loop iteration. */
 export interface ControlRequests {
   readonly proposals: readonly { readonly ticket: number; readonly data: Uint8Array<ArrayBuffer> }[];
-  /** Each ticket stands for all reads of one turn. */
+  /** Read tickets. Each covers all reads of one event-loop iteration. */
   readonly reads: readonly number[];
-  /** The state machine has applied up to here. */
+  /** The index up to which the state machine has applied the log. */
   readonly applied: number;
 }
 
-/** Bytes that a batch of work holds in the control actor's mailbox. */
+/** Returns the bytes that a batch of requests occupies in the control actor's mailbox. */
 export function weighRequests({ proposals }: ControlRequests): number {
   return proposals.reduce((sum, { data }) => sum + data.byteLength, 0);
 }
 
-/** Large entries change owner. */
+/** Marks the proposal buffers of a large batch for transfer, so that they change owner instead of being copied. */
 export function forAnotherThread(requests: ControlRequests): ControlRequests {
   if (weighRequests(requests) < HANDED_OVER_BYTES) return requests;
   return handOver(

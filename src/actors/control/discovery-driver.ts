@@ -1,4 +1,7 @@
-/** Runs the discovery protocol (cluster/discovery) on the control thread: it sends the messages, and tells the main thread the result. */
+/**
+ * Runs the discovery protocol (cluster/discovery) on the control thread. It sends the messages and reports the result
+ * to the main thread.
+ */
 import type { DiscoveryMessage, FailoverRequest, NodeReport } from '../../cluster/discovery/directory.js';
 import { type DiscoveryView, NO_DISCOVERY, sameDiscoveryView } from '../../cluster/discovery/discovery-view.js';
 import { Discovery, type DiscoveryContext, type DiscoveryOptions } from '../../cluster/discovery/discovery.js';
@@ -45,7 +48,9 @@ export class DiscoveryDriver {
     this.poll();
   }
 
-  /** The request may be lost, so the caller repeats it until the name has moved. */
+  /**
+   * Asks the leader to move a master name. The request may be lost, so the caller repeats it until the name has moved.
+   */
   requestFailover(request: FailoverRequest): void {
     const { options, transport } = this.deps;
     const context = this.context();

@@ -1,4 +1,4 @@
-/** What the control actor tells its owner on the main thread, in the order in which it happened. Plain data. */
+/** The events that the control actor sends to its owner on the main thread, in order. They are plain data. */
 import type { LabelsOf } from '../../base/metrics.js';
 import type { ClusterMap } from '../../cluster/map/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
@@ -14,43 +14,47 @@ export type ControlEvent =
   /** The view has changed. */
   | { readonly type: 'view'; readonly view: ClusterView }
   /**
-   * The users have changed, or are known for the first time; until then nobody can tell who may do what.
+   * The users have changed or are known for the first time. No request can be authorized before the first such event.
    */
   | { readonly type: 'users'; readonly users: Users }
-  /** The dictionaries as they are from `index` on. What stands in the log before may still need some that are gone. */
+  /**
+   * The dictionaries in effect from `index` on. Earlier log entries may still need dictionaries that have been dropped.
+   */
   | { readonly type: 'dictionaries'; readonly index: number; readonly dictionaries: Dictionaries }
   /**
-   * Proposal `ticket` stands in this node's log at `index` of `term`. It is done when the entry applied at `index` has that
-   * term, and definitely not done when it has another.
+   * Proposal `ticket` was appended to this node's log at `index` in `term`. It has taken effect if the entry applied at
+   * `index` has that term, and has definitely not if that entry has another term.
    */
   | { readonly type: 'proposed'; readonly ticket: number; readonly index: number; readonly term: number }
-  /** Proposal `ticket` is definitely not done. */
+  /** Proposal `ticket` was dropped and has definitely not taken effect. */
   | { readonly type: 'not-proposed'; readonly ticket: number; readonly reason: DropReason }
   /** Reads with `ticket` may be answered once `index` is applied. */
   | { readonly type: 'read-ready'; readonly ticket: number; readonly index: number }
   | { readonly type: 'read-refused'; readonly ticket: number; readonly reason: Refusal }
-  /** To be applied in order; to be confirmed with `applied` of the last index. */
+  /** Entries to apply in order. The receiver acknowledges them by reporting the last index as `applied`. */
   | { readonly type: 'committed'; readonly entries: readonly Entry[] }
-  /** The state is that of this file; it takes the place of everything applied before. To be confirmed like `committed`. */
+  /** The state in this file replaces everything applied so far. It is acknowledged like `committed`. */
   | { readonly type: 'restore'; readonly file: SnapshotFile; readonly index: number; readonly term: number }
   /**
-   * In ecc mode, after every `committed` and `restore`: the cluster map as it is once everything up to `index` is applied. To be
-   * confirmed with `applied` in their place.
+   * In ecc mode, follows every `committed` and `restore` with the cluster map as of `index`. The receiver acknowledges
+   * this event with `applied` instead of those events.
    */
   | { readonly type: 'map'; readonly index: number; readonly map: ClusterMap }
-  /** In ecc mode: the leader asks this node to answer nothing more in these epochs. */
+  /** In ecc mode, the leader asks this node to stop serving in these epochs. */
   | { readonly type: 'let-go'; readonly groups: readonly GroupEpoch[] }
-  /** In ecc mode: the leader waits for this node to let go of these in good order, see HeartbeatReply. */
+  /** In ecc mode, the leader waits for this node to hand over these groups gracefully. See HeartbeatReply. */
   | { readonly type: 'hand-over'; readonly groups: readonly GroupEpoch[] }
-  /** In ecc mode: this node is leaving, and the leader will not take it out of all its groups. */
+  /** In ecc mode, this node is leaving, but the leader refuses to remove it from all its groups. */
   | { readonly type: 'leave-refused' }
-  /** In ecc mode: of which groups too few members are up, as the leader has it now. */
+  /** In ecc mode, the groups that currently have too few members up, according to the leader. */
   | { readonly type: 'troubles'; readonly troubles: readonly UnavailableGroup[] }
   /** What this node knows about the Sentinel directory has changed. */
   | { readonly type: 'discovery'; readonly view: DiscoveryView }
-  /** The log has grown: a snapshot should be cut, and told to the control side by `snapshotWritten`. */
+  /**
+   * The log has grown enough that a snapshot should be taken and reported to the control side with `snapshotWritten`.
+   */
   | { readonly type: 'snapshot-due' }
-  /** Somebody has not proven to be a node of this cluster. */
+  /** A peer failed to authenticate as a node of this cluster. */
   | { readonly type: 'connection-refused'; readonly reason: LabelsOf<'refusedConnections'>['reason'] }
-  /** The node cannot take part, and why; it goes on trying. Undefined: the obstacle is gone. */
+  /** The reason why the node cannot participate; it keeps retrying. Undefined means that the obstacle is gone. */
   | { readonly type: 'obstacle'; readonly message: string | undefined };

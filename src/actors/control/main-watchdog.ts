@@ -1,7 +1,8 @@
 /**
- * Notices that the main thread hangs while this one lives. A leader whose main thread hangs would go on sending heartbeats
- * and answer nobody; so it hands leadership over and falls silent, and a node in that state does not campaign. In ecc mode it
- * would be taken for alive; so after one lease time it sends no heartbeats of its own (docs/internals/raft.md).
+ * Detects that the main thread hangs while the control thread is still running. Such a leader would keep sending
+ * heartbeats without serving any client, so it transfers leadership and goes silent; a node in this state does not
+ * campaign either. In ecc mode the node would still count as alive, so it stops its own heartbeats after one lease
+ * duration (docs/internals/raft.md).
  */
 export class MainWatchdog {
   private readonly pulse: () => number;
@@ -12,8 +13,8 @@ export class MainWatchdog {
   private hung = false;
 
   /**
-   * @param pulse a number that the main thread changes several times within `limitMs` as long as it runs.
-   * @param onChange told by `hangs` when it gives another answer than before.
+   * @param pulse Returns a number that the main thread changes several times within `limitMs` as long as it is running.
+   * @param onChange Called by `hangs` when its result changes.
    */
   constructor(pulse: () => number, limitMs: number, onChange: (hangs: boolean) => void) {
     this.pulse = pulse;
@@ -21,12 +22,15 @@ export class MainWatchdog {
     this.onChange = onChange;
   }
 
-  /** The last answer of `hangs`. */
+  /** The last result of `hangs`. */
   get isHung(): boolean {
     return this.hung;
   }
 
-  /** To be asked regularly. @param nowMs monotonic. */
+  /**
+   * Returns whether the main thread hangs. Call it regularly.
+   * @param nowMs Monotonic time.
+   */
   hangs(nowMs: number): boolean {
     const pulse = this.pulse();
     if (pulse !== this.lastLiveness) {

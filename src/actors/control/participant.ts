@@ -1,10 +1,10 @@
 /**
- * This node's part in the cluster, from when it has a place until the end: runs the Raft state machine, and takes what it tells to
- * those who wait for it: the state of the cluster, the membership, EccControl in ecc mode, and the main thread, by events. Owned by the
- * control actor, which brings it messages, ticks and requests.
+ * Runs this node's part in the cluster, from enrollment until shutdown. It drives the Raft state machine and
+ * distributes its output to the cluster state, the membership, EccControl in ecc mode, and the main thread (as events).
+ * The control actor owns it and passes it messages, ticks and requests.
  *
- * Invariant: what only a leader may answer is refused until an entry of its own term has been applied here (`leading`). Its list of
- * nodes could be older before that than what its predecessor has confirmed.
+ * Invariant: leader-only requests are refused until this node has applied an entry of its own term (`leading`). Before
+ * that, its member list could be older than what the previous leader confirmed.
  */
 import { DcacheError } from '../../base/errors.js';
 import { MAX_TIMEOUT_FACTOR } from '../../base/adaptive-timeout.js';
@@ -42,19 +42,19 @@ export type PeerReports = Pick<ClusterView, 'heldBackBy' | 'redisClusterAddresse
 
 export interface ParticipantDeps extends Omit<ControlDeps, 'files' | 'close'> {
   readonly options: ControlOptions;
-  /** With the place that the node has. */
+  /** The identity of this node, which is already enrolled. */
   readonly identity: ClusterIdentity;
   readonly state: ClusterState;
   readonly snapshots: SnapshotKeeper;
   readonly traffic: SnapshotTransfer;
   readonly prng: Prng;
   readonly emit: (event: ControlEvent) => void;
-  /** For what nobody waits for. */
+  /** Emits a non-urgent event. */
   readonly emitLater: (event: ControlEvent) => void;
-  /** This node has another role, or knows another leader. */
+  /** Called when this node's role or the known leader has changed. */
   readonly onSoftState: () => void;
   readonly isLogOverdue: () => boolean;
-  /** The log cannot be read or written, or there is a defect: the node must not go on. */
+  /** Stops the node after a log I/O failure or an internal error. */
   readonly fail: (error: unknown) => void;
 }
 
@@ -66,11 +66,11 @@ export class Participant {
   private readonly userAdmin: UserAdmin;
   private readonly userUpdates: UserUpdates;
   private readonly ecc: EccControl | undefined;
-  /** As Raft has told last; `status` is of this moment. */
+  /** The soft state that Raft last reported. `status` returns the current state. */
   private softState: SoftState = { leader: 0, role: 'follower' };
-  /** Term of the last entry that has been applied here. */
+  /** The term of the last entry applied on this node. */
   private appliedTerm = 0;
-  /** Reads of this node wait for entries up to here. */
+  /** The highest index that reads on this node are waiting for. */
   private awaitedIndex = 0;
 
   constructor(deps: ParticipantDeps) {
@@ -118,7 +118,7 @@ export class Participant {
     this.raft.stop();
   }
 
-  /** What the Raft core says of itself. */
+  /** Returns the status of the Raft core. */
   status(): NodeStatus {
     return this.raft.status();
   }
@@ -127,12 +127,12 @@ export class Participant {
     return this.softState.role === 'leader';
   }
 
-  /** Raft id; 0 if none is known. */
+  /** The leader's raft id, or 0 if no leader is known. */
   get leader(): number {
     return this.softState.leader;
   }
 
-  /** Proposals and reads of one turn. Returns what can be said of them at once. */
+  /** Submits the proposals and reads of one event-loop iteration. Returns the results that are known immediately. */
   ask(requests: ControlRequests): readonly ControlEvent[] {
     return askRaft(requests, this.raft, this.deps.options.speaker.incarnation);
   }
@@ -155,7 +155,7 @@ export class Participant {
     if (isDue) this.ecc?.onRaftDue();
   }
 
-  /** The control thread was woken by time, and Raft has done what was due. */
+  /** Called when a timer has woken the control thread and Raft has done its due work. */
   onAwake(): void {
     this.ecc?.onAwake();
   }
@@ -175,7 +175,7 @@ export class Participant {
     else this.discovery.onMessage(from, message);
   }
 
-  /** In ecc mode: what the main thread has to say to the leader from now on. */
+  /** Sets what heartbeats report to the leader for the main thread, in ecc mode. */
   onReport(report: DataReport): void {
     this.ecc?.onReport(report);
   }
@@ -192,30 +192,30 @@ export class Participant {
     this.raft.onUnreachable(raftId);
   }
 
-  /** A snapshot for this follower has arrived there, or has not. */
+  /** Reports whether a snapshot has reached this follower. */
   onSnapshotSent(raftId: number, succeeded: boolean): void {
     this.raft.onSnapshotSent(raftId, succeeded);
   }
 
-  /** Whether everything has been applied here that leaders before this one have committed. */
+  /** Whether this leader has applied everything that earlier leaders committed. */
   private get hasTakenOver(): boolean {
     return this.isLeader && this.status().hardState.term === this.appliedTerm;
   }
 
-  /** What the other members have said of themselves, as far as people and clients are told of it. */
+  /** The part of the other members' self-descriptions that is shown to operators and clients. */
   get peerReports(): PeerReports {
     const { versionPlan, redisClusterAddresses } = this.membership;
     return { heldBackBy: versionPlan.heldBackBy, redisClusterAddresses };
   }
 
-  /** Throws NO_LEADER. */
+  /** Returns the leader-only services. Throws NO_LEADER. */
   leading(): Leading & { readonly membership: Membership; readonly users: UserAdmin } {
     if (!this.isLeader) throw notLeading();
     if (!this.hasTakenOver) throw notTakenOver();
     return { membership: this.membership, users: this.userAdmin, term: this.appliedTerm };
   }
 
-  /** Throws NO_LEADER, INVALID_ARGUMENT in raft mode. */
+  /** Returns the leader's data-loss service. Throws NO_LEADER, or INVALID_ARGUMENT in raft mode. */
   leadingLosses(): DataLosses {
     this.leading();
     const losses = this.ecc?.losses;
@@ -225,7 +225,7 @@ export class Participant {
     throw new DcacheError('INVALID_ARGUMENT', message);
   }
 
-  /** Hands leadership to the best other voter, if this node leads. False when there is nobody to take over. */
+  /** Transfers leadership to the best other voter, if this node is leader. Returns false if there is no candidate. */
   handOverLeadership(): boolean {
     const status = this.status();
     if (status.softState.role !== 'leader') return false;
@@ -283,7 +283,7 @@ export class Participant {
     );
   }
 
-  /** Snapshots go their own way: the state is not in the message. */
+  /** Sends messages to peers. Snapshots take a separate path, because the message does not contain the state. */
   private send(messages: readonly PeerMessage[]): void {
     const { transport, traffic } = this.deps;
     transport.send(messages.filter(({ type }) => type !== 'snapshot'));
@@ -302,7 +302,10 @@ export class Participant {
     this.deps.onSoftState();
   }
 
-  /** The first leader's bootstrap entry. A later leader finds it in its log or proposes again; only the first counts. */
+  /**
+   * Proposes the first leader's bootstrap entry. A later leader finds it in its log or proposes another; only the first
+   * counts.
+   */
   private proposeFounding(): void {
     const { options, identity, newClusterId } = this.deps;
     const members = foundersAsMembers(options.founders, options.speaker);
@@ -338,7 +341,7 @@ export class Participant {
   }
 }
 
-/** Somebody else may answer. */
+/** Builds the error that sends the caller to the leader. */
 export function notLeading(): DcacheError {
   return new DcacheError('NO_LEADER', 'this node is not the leader; send the request to the leader');
 }
@@ -348,10 +351,11 @@ function notTakenOver(): DcacheError {
 }
 
 /**
- * Committed entries on their way to the main thread.
+ * Builds the event that carries committed entries to the main thread.
  *
- * Between threads a view is copied twice, and with it all the memory that it is a view of: for a follower's entry that is everything
- * that came in one message with it. So the bytes of large ones are put together in memory that changes owner.
+ * A typed-array view sent between threads is copied twice, together with its entire backing buffer. For a follower's
+ * entry, that buffer is the whole message that it arrived in. Large entries are therefore gathered into one buffer that
+ * is transferred.
  */
 export function committedEvent(entries: readonly Entry[]): ControlEvent {
   if (entries.every(({ data }) => data.buffer.byteLength < HANDED_OVER_BYTES)) return { type: 'committed', entries };
@@ -366,36 +370,37 @@ export function committedEvent(entries: readonly Entry[]): ControlEvent {
   return handOver({ type: 'committed', entries: moved }, [bytes.buffer]);
 }
 
-/** An answer takes a round trip; a question or its answer may be lost. */
+/** The ticks between retries of the catch-up request. A reply takes a round trip, and either message may be lost. */
 const TICKS_BETWEEN_QUESTIONS = 5;
 
 interface UserUpdatesDeps {
   readonly raft: Pick<RaftStateMachine, 'readIndex'>;
   readonly users: Pick<UserTable, 'current'>;
-  /** Of this life. */
+  /** The incarnation of this process. */
   readonly incarnation: number;
   readonly emit: (users: Users) => void;
 }
 
 /**
- * Tells the main thread the users: whenever they change, but not before this node has caught up after its start. What it has applied until then may
- * be from a time without users, when everybody might do everything. So it asks the leader once how far the log was committed, as a read does.
+ * Publishes the users to the main thread whenever they change, but only after this node has caught up since its start.
+ * Older state may date from a time without users, when access was unrestricted. The node therefore asks the leader once
+ * for the commit index, as a read does.
  */
 export class UserUpdates {
   private readonly deps: UserUpdatesDeps;
   private applied: number;
-  /** What had been committed when this life asked; undefined until that is known. */
+  /** The commit index at the time when this incarnation asked for it, or undefined until that is known. */
   private needed: number | undefined;
   private published: Users | undefined;
   private ticks = 0;
 
-  /** @param applied the index that the state begins with */
+  /** @param applied The index of the initial state. */
   constructor(deps: UserUpdatesDeps, applied: number) {
     this.deps = deps;
     this.applied = applied;
   }
 
-  /** There is a leader who can be asked. */
+  /** Requests the commit index, if it is still unknown, now that a leader is known. */
   onLeader(): void {
     if (this.needed === undefined) this.ask();
   }
@@ -404,7 +409,7 @@ export class UserUpdates {
     if (this.needed === undefined && ++this.ticks % TICKS_BETWEEN_QUESTIONS === 0) this.ask();
   }
 
-  /** Whether the answer was for this. */
+  /** Handles a read-index reply, and returns whether it was for the catch-up request. */
   onReadState({ context, index }: ReadState): boolean {
     if (!isCatchUpContext(context, this.deps.incarnation)) return false;
     this.needed ??= index;
@@ -412,7 +417,7 @@ export class UserUpdates {
     return true;
   }
 
-  /** The state is that of this index. */
+  /** Reports that the state has been applied up to `index`. */
   onApplied(index: number): void {
     this.applied = index;
     this.maybePublish();

@@ -1,4 +1,7 @@
-/** What the control actor needs of the world. Adapters implement these on gRPC; the simulator on virtual time. */
+/**
+ * Defines the I/O interfaces of the control actor. Adapters implement them over gRPC, and the simulator implements them
+ * on virtual time.
+ */
 import type { ControlMessage } from './control-message.js';
 import type { Incarnation, NodeId, RaftId } from '../../base/ids.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
@@ -16,13 +19,13 @@ export type JoinAnswer =
       readonly type: 'admitted';
       readonly raftId: RaftId;
       readonly clusterId: string;
-      /** Raft ids that voted before the first entry of the log. */
+      /** The raft ids of the voters before the first log entry. */
       readonly founders: readonly number[];
     }
-  /** Ask there; undefined: no leader is known at the moment. */
+  /** Redirects to the leader's address, which is undefined if no leader is currently known. */
   | { readonly type: 'ask-leader'; readonly controlAddress: string | undefined };
 
-/** Who has sent a control message, as the stream that it came on introduced itself. */
+/** The sender of a control message, as identified in the handshake of its stream. */
 export interface ControlSender {
   readonly nodeId: NodeId;
   readonly raftId: number;
@@ -30,52 +33,62 @@ export interface ControlSender {
 }
 
 export interface PeerTransport {
-  /** Takes messages to raft ids of the last `setPeers`. What cannot be sent now is dropped; Raft sends again. */
+  /**
+   * Sends messages to raft ids from the last `setPeers`. Messages that cannot be sent now are dropped, and Raft
+   * retransmits them.
+   */
   send(messages: readonly PeerMessage[]): void;
   /**
-   * Takes a small message between control threads (heartbeats of nodes) to a raft id of the last `setPeers`, ahead of entries that
-   * wait. May be lost, doubled and overtaken.
+   * Sends a small message between control threads (node heartbeats) to a raft id from the last `setPeers`, ahead of
+   * queued entries. It may be lost, duplicated or reordered.
    */
   sendControl(to: number, message: ControlMessage): void;
   /**
-   * Takes a snapshot to the peer that `message` is for: the message, and `pieces` of the file that it names. Resolves when the
-   * peer has made it durable and taken the message in; rejects when any of that failed.
+   * Sends `message` to its target peer, with the `pieces` of the snapshot file that it names. Resolves when the peer
+   * has made the file durable and processed the message; rejects if any step fails.
    */
   sendSnapshot(message: SnapshotMessage, pieces: AsyncIterable<Uint8Array>): Promise<void>;
   setPeers(peers: readonly PeerAddress[]): void;
-  /** The peers that a connection stands to: raft ids, with the control address that it goes to. */
+  /** Returns the connected peers, as a map from raft id to the control address of the connection. */
   connected(): ReadonlyMap<number, string>;
-  /** Who listens at `controlAddress`. Rejects when nobody answers within `timeoutMs`, or refuses. */
+  /**
+   * Returns the identity of the node at `controlAddress`. Rejects if the node refuses or does not reply within
+   * `timeoutMs`.
+   */
   hello(controlAddress: string, timeoutMs: number): Promise<NodeIdentity>;
-  /** @param replaces see PeerHandler. Rejects with a DcacheError when nobody answers within `timeoutMs`, or refuses. */
+  /**
+   * Asks to join the cluster. Rejects with a DcacheError if the node refuses or does not reply within `timeoutMs`.
+   * @param replaces See PeerHandler.
+   */
   join(controlAddress: string, replaces: boolean, timeoutMs: number): Promise<JoinAnswer>;
 }
 
 export interface SnapshotReceiver {
   write(piece: Uint8Array): Promise<void>;
-  /** Rejects when the bytes are not those that were announced. */
+  /** Rejects if the received bytes differ from the announced ones. */
   finish(): Promise<void>;
   abort(): Promise<void>;
 }
 
-/** What the transport asks of the control actor. */
+/** The control actor's interface to the transport. */
 export interface PeerHandler {
-  /** This node as it introduces itself. */
+  /** Returns the identity that this node presents to peers. */
   speaker(): NodeIdentity;
-  /** Throws a DcacheError that says why `speaker` is not listened to. Called before the first message of each stream. */
+  /** Throws a DcacheError with the reason if `speaker` is refused. Called before the first message of each stream. */
   admitPeer(speaker: NodeIdentity): void;
   onPeerMessages(messages: readonly PeerMessage[]): void;
   onControl(from: ControlSender, message: ControlMessage): void;
   /**
-   * A peer sends a snapshot. Pieces go into the writer; then `finish` makes it durable and takes the message in. Rejects when
-   * the message names no snapshot. Throws MalformedBytes for a message that cannot be read.
+   * Starts receiving a snapshot from a peer. The caller writes the pieces to the receiver; `finish` then makes the file
+   * durable and processes the message. Rejects if the message names no snapshot.
+   * @throws MalformedBytes if the message cannot be decoded.
    */
   onSnapshotStream(message: SnapshotMessage): Promise<SnapshotReceiver>;
-  /** @param replaces whether it is to take the place of the node of its name even if that one was at another address. */
+  /** @param replaces Whether the node replaces the member of the same name even if that member had another address. */
   onJoinRequest(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer>;
   onPeerConnected(): void;
   /** The connection to a peer has broken. */
   onPeerUnreachable(raftId: number): void;
-  /** A peer refuses to listen to this node, and says why. */
+  /** Called when a peer refuses this node, with the peer's reason. */
   onRefusedByPeer(nodeId: string, message: string): void;
 }

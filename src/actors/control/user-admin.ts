@@ -1,6 +1,6 @@
 /**
- * Changes the users while this node leads, one after the other: each is planned from what the ones before have led to, so that it can be
- * refused with a reason, and keeps what it does not name.
+ * Applies user changes one at a time while this node is leader. Each change is planned against the result of the
+ * previous ones, so that it can be refused with a reason and preserves the fields that it does not set.
  */
 import { DcacheError } from '../../base/errors.js';
 import { encodeUserCommand } from '../../cluster/users/user-codec.js';
@@ -28,7 +28,7 @@ export interface UserAdminDeps {
 export class UserAdmin {
   private readonly deps: UserAdminDeps;
   private readonly waiters: AppliedWaiters;
-  /** Of the newest command that this leader has proposed. */
+  /** The index of the newest command that this leader has proposed. */
   private proposedIndex = 0;
 
   constructor(deps: UserAdminDeps) {
@@ -36,17 +36,20 @@ export class UserAdmin {
     this.waiters = new AppliedWaiters(deps.scheduler);
   }
 
-  /** Resolves when it is in force. Rejects with INVALID_ARGUMENT, or when the cluster cannot have users yet, and as AppliedWaiters does. */
+  /**
+   * Changes or adds a user, and resolves when the change has been applied. Rejects with INVALID_ARGUMENT, if the
+   * cluster does not support users yet, and like AppliedWaiters.
+   */
   change(change: UserChange): Promise<void> {
     return this.command((users) => planUserChange(users, change));
   }
 
-  /** As `change`; NOT_FOUND when there is no such user. */
+  /** Removes a user. Behaves like `change`, and rejects with NOT_FOUND if there is no such user. */
   remove(name: string): Promise<void> {
     return this.command((users) => planUserRemoval(users, name));
   }
 
-  /** Something was applied. */
+  /** Called after entries have been applied. */
   onApplied(): void {
     this.waiters.onApplied();
   }

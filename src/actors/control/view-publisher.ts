@@ -1,6 +1,6 @@
 /**
- * Tells the main thread the ClusterView, as often as it says something new. Whoever knows that something may have changed calls
- * `tell`; what the view is made of is looked at then.
+ * Publishes the ClusterView to the main thread whenever it changes. Callers invoke `tell` when something may have
+ * changed, and the view's inputs are read at that point.
  */
 import type { Founder, NodeIdentity } from '../../cluster/membership/node-identity.js';
 import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../cluster/view.js';
@@ -14,7 +14,7 @@ import type { Founding } from './membership/founding.js';
 import type { MemberTable } from './membership/member-table.js';
 import type { PeerReports } from './participant.js';
 
-/** Of a node that has no place yet. */
+/** The soft state of a node that is not enrolled yet. */
 const NO_ROLE: SoftState = { leader: 0, role: 'follower' };
 
 export interface ViewPublisherDeps {
@@ -22,7 +22,7 @@ export interface ViewPublisherDeps {
   readonly state: ClusterState;
   readonly founders: readonly Founder[];
   readonly ecc: EccOptions | undefined;
-  /** Raft ids of the peers that there is a connection to. */
+  /** Returns the connected peers, by raft id. */
   readonly connected: () => ReadonlyMap<number, string>;
   readonly emit: (view: ClusterView) => void;
 }
@@ -36,9 +36,9 @@ export class ViewPublisher {
   }
 
   /**
-   * @param status of this moment, so that role and term belong together; undefined while the node has no place
-   * @param peerReports undefined while the node has no place
-   * @param founding while the node looks for its place
+   * @param status The current status, so that role and term are consistent. Undefined until the node is enrolled.
+   * @param peerReports Undefined until the node is enrolled.
+   * @param founding Set while the node is founding or joining a cluster.
    */
   tell(status: NodeStatus | undefined, peerReports: PeerReports | undefined, founding: Founding | undefined): void {
     const { identity, state, founders, ecc } = this.deps;
@@ -68,15 +68,15 @@ interface ViewDeps {
   readonly members: MemberTable;
   readonly founders: readonly Founder[];
   readonly connected: ReadonlyMap<number, string>;
-  /** Undefined while the node has no place. */
+  /** Undefined until the node has enrolled in a cluster. */
   readonly peerReports: PeerReports | undefined;
-  /** While the node has no place. */
+  /** Set until the node has enrolled in a cluster. */
   readonly founding: Founding | undefined;
-  /** In ecc mode. */
+  /** Set only in ecc mode. */
   readonly ecc: EccOptions | undefined;
 }
 
-/** Puts together what the control actor knows into the ClusterView that it tells the main thread. */
+/** Assembles the control actor's state into the ClusterView for the main thread. */
 export function buildView(deps: ViewDeps): ClusterView {
   const { speaker, softState, confState, members, founding } = deps;
   const common = {
@@ -109,7 +109,10 @@ export function buildView(deps: ViewDeps): ClusterView {
 
 type Presence = Pick<ClusterView, 'size' | 'needed' | 'up' | 'missing'>;
 
-/** Of the voters a majority has to be up, and in ecc mode k of all nodes: that of which fewer may fail, or all nodes. */
+/**
+ * A majority of the voters must be up, and in ecc mode also k of all nodes. Returns the requirement that tolerates
+ * fewer further failures, or the one on all nodes in a tie.
+ */
 function scarcest(deps: ViewDeps): Presence {
   const { confState, ecc } = deps;
   const votes = presenceOf(confState.voters, majorityOf(confState.voters.length), deps);
@@ -118,7 +121,7 @@ function scarcest(deps: ViewDeps): Presence {
   return nodes.up - nodes.needed <= votes.up - votes.needed ? nodes : votes;
 }
 
-/** @param raftIds of a node that has lost its disk there may be two, one of which is up */
+/** @param raftIds A node that has lost its disk may appear under two ids, one of which is up. */
 function presenceOf(raftIds: readonly number[], needed: number, deps: ViewDeps): Presence {
   const { speaker, connected, members, founders } = deps;
   const nameOf = (raftId: number): string => members.byRaftId(raftId)?.nodeId ?? founderName(founders, raftId);
@@ -128,7 +131,7 @@ function presenceOf(raftIds: readonly number[], needed: number, deps: ViewDeps):
   return { size: names.size, needed, up: present.size, missing: [...names].filter((name) => !present.has(name)) };
 }
 
-/** A majority founds the cluster; in ecc mode it also takes k nodes to serve. */
+/** Returns the number of nodes needed: a majority to found the cluster, and in ecc mode also k to serve. */
 function neededOf(voters: number, ecc: EccOptions | undefined): number {
   return Math.max(majorityOf(voters), ecc?.k ?? 0);
 }
@@ -142,7 +145,10 @@ function roleOf({ speaker, softState, confState, founding, members }: ViewDeps):
   return raftId < members.nextRaftId ? 'removed' : 'joining';
 }
 
-/** Before the first entry is applied, raft ids are places in the sorted list of first members. */
+/**
+ * Returns a founder's name. Until the first entry is applied, raft ids are ranks in the sorted list of founding
+ * members.
+ */
 function founderName(founders: readonly Founder[], raftId: number): string {
   return founders.map((founder) => founder.nodeId).sort()[raftId - 1] ?? `raft id ${raftId}`;
 }

@@ -1,6 +1,6 @@
 /**
- * The data side of a node as the node sees it: what both modes have to give, so that the composition (node/node.ts), the client
- * port and the metrics do not know which one runs. raft mode: node/raft-plane.ts; ecc mode: actors/ecc/.
+ * The interface of a node's data side. Both modes implement it, so that the composition root (node/node.ts), the client
+ * port and the metrics are independent of the mode. Raft mode is in node/raft-plane.ts, and ecc mode in actors/ecc/.
  */
 import type { DcacheError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map/cluster-map.js';
@@ -13,62 +13,78 @@ import type { ControlEvent } from '../control/events.js';
 import type { Holdable } from '../ecc/partition/near-holds.js';
 
 export interface DataPlane {
-  /** @param request valid (store/requests.ts). @param forwarded it comes from another node, so it is answered here or not at all. */
+  /**
+   * @param request A validated request (store/requests.ts).
+   * @param forwarded Whether it comes from another node, in which case it is never forwarded again.
+   */
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void;
-  /** The answer to a valid read that waits for nothing; undefined: it has to be asked. In raft mode all have. */
+  /**
+   * The fast path for a valid read that need not wait. Undefined means that the caller must use `ask`, as it always
+   * must in raft mode.
+   */
   tryFastGet?(request: GetRequest): GetReply | undefined;
-  /** Of a key that has been read at once in this step: how a near cache is promised that it stays so. */
+  /**
+   * For a key just read on the fast path in this step, returns the means to promise a near cache that the value stays
+   * current.
+   */
   holdable?(key: Uint8Array): Holdable | undefined;
-  /** Of a key that is changing here: calls `then` in a later step, when that is over or cannot be known any more. False: it is no such key. */
+  /**
+   * If the key is being changed on this node, calls `then` in a later step, once the change has completed or its
+   * outcome can no longer be known. Returns false if it is not being changed.
+   */
   whenSettled?(key: Uint8Array, then: () => void): boolean;
-  /** What the control side tells, in the order in which it happened. Never throws: a failure is reported and ends the node. */
+  /** Handles the control side's events, in order. Never throws: a failure is reported and stops the node. */
   onEvents(events: readonly ControlEvent[]): void;
   /**
-   * Sees to it that others lead what this node leads, while it goes on serving; resolves when they do, or when they cannot, in any
-   * case within about ten seconds. raft mode: at once, since what a node leads there is the Raft group itself.
+   * Hands this node's primary roles over to other nodes while it keeps serving. Resolves when that is done or
+   * impossible, within about ten seconds in any case. In raft mode it resolves immediately, because the only role there
+   * is Raft leadership.
    */
   leave(): Promise<void>;
-  /** Accepts nothing more and resolves when everything under way is answered or its deadline has passed. */
+  /** Stops accepting requests, and resolves when every request in flight is answered or past its deadline. */
   drain(): Promise<void>;
-  /** Ends whatever is still under way, and releases what the data side has open. */
+  /** Aborts the requests still in flight, and releases the data side's resources. */
   stop(): void;
   /**
-   * Checks everything that this node holds, now, and mends what is wrong. Throws INVALID_ARGUMENT where there is nothing to mend it
-   * from, NO_LEADER while the node has no part in the cluster yet.
+   * Checks all data on this node now, and repairs what is damaged. Throws INVALID_ARGUMENT if there is no redundancy to
+   * repair from, and NO_LEADER while the node is not yet part of the cluster.
    */
   scrub(): ScrubRun;
   /** Refuses all requests with this reason, until it is called with undefined. */
   setOutOfService(reason: string | undefined): void;
-  /** Why this node cannot serve now, for people; undefined when it can. */
+  /** A human-readable reason why this node cannot serve now, or undefined if it can. */
   readonly notServing: string | undefined;
-  /** What requests fail with that only wait, because too few nodes are up; undefined while waiting is of use. */
+  /** The error for waiting requests when too few nodes are up, or undefined while waiting may still succeed. */
   readonly shortage: DcacheError | undefined;
-  /** Why no other node should be stopped yet on account of this one being up, for people; undefined when it counts in full. */
+  /**
+   * A human-readable reason why this node does not yet count fully towards redundancy, so that no other node should be
+   * stopped. Undefined when it does.
+   */
   readonly notReady: string | undefined;
   readonly requestsInFlight: number;
-  /** Last Raft index that the main thread has applied. */
+  /** The last Raft index that the main thread has applied. */
   readonly appliedIndex: number;
   readonly storeStats: DataStats;
   readonly packed: PackedTotals;
-  /** That this node may read. In ecc mode each key is in one of them in the whole cluster. */
+  /** The stores that this node may read. In ecc mode each key is in exactly one such store cluster-wide. */
   readonly stores: readonly SegmentStore[];
-  /** Undefined until the control side has told it. */
+  /** Undefined until the control side has published a view. */
   readonly currentView: ClusterView | undefined;
-  /** Who leads what, in ecc mode; undefined in raft mode. */
+  /** The cluster map, which names the primaries. Undefined in raft mode. */
   readonly map: ClusterMap | undefined;
-  /** Undefined in raft mode. Made anew each time. */
+  /** The ecc-mode report, rebuilt on every access. Undefined in raft mode. */
   readonly ecc: EccReport | undefined;
 }
 
-/** How far a scrub is, and what it has found. */
+/** The progress and findings of a scrub. */
 export interface ScrubProgress {
-  /** Stripes of this node's groups of which it held something when the scrub began. */
+  /** The number of stripes in this node's groups of which it held a shard when the scrub began. */
   readonly stripes: number;
   readonly stripesDone: number;
-  /** Segments and parity shards that were looked at, and bytes read for it. */
+  /** The number of segments and parity shards examined, and the bytes read for that. */
   readonly shards: number;
   readonly bytes: number;
-  /** Of the shards: those that were wrong and are right now, are wrong or missing still, or could not be checked. */
+  /** The numbers of shards that were repaired, that are still damaged or missing, and that could not be checked. */
   readonly mended: number;
   readonly unmended: number;
   readonly unchecked: number;
@@ -76,57 +92,69 @@ export interface ScrubProgress {
 
 export interface ScrubRun {
   readonly progress: ScrubProgress;
-  /** Resolves with what came of it; of a node that is stopped on the way, with what came so far. */
+  /** Resolves with the result, or with the partial result if the node stops first. */
   readonly done: Promise<ScrubProgress>;
 }
 
 export interface DataStats {
-  /** raft mode: keys in the store. ecc mode: keys of the partitions that this node leads, so that the sum over all nodes is all keys. */
+  /**
+   * In raft mode, the keys in the store. In ecc mode, the keys of the partitions of which this node is primary, so that
+   * the sum over all nodes is the total.
+   */
   readonly keys: number;
-  /** Everything that the node holds: the sum of `bytesFor`. */
+  /** The total bytes that the node holds, which is the sum of `bytesFor`. */
   readonly bytes: number;
-  /** By what they are held for: STORE_BYTES in raft mode, ECC_BYTES in ecc mode; always the same names in the same order. */
+  /** Bytes by purpose: STORE_BYTES in raft mode, ECC_BYTES in ecc mode. The names and their order never change. */
   readonly bytesFor: Readonly<Record<string, number>>;
 }
 
 /**
- * What a node of ecc mode holds memory for: records that are current (`live`) and not (`dead`) in segments that it keeps raw as
- * primary, the index of all its partitions, parity shards, copies of others' open segments and the log behind them (`tail`), and
- * whatever else (`other`: segment tables, ends of segments, rebuilt segments, spare blocks).
+ * The memory categories of a node in ecc mode:
+ * - `live` and `dead`: current and obsolete records in the raw segments that it keeps as primary;
+ * - `index`: the indexes of all its partitions;
+ * - `parity`: parity shards;
+ * - `tail`: replicas of other nodes' open segments, and the log behind them;
+ * - `other`: segment tables, unused ends of segments, rebuilt segments and spare blocks.
  */
 export const ECC_BYTES = ['live', 'dead', 'index', 'parity', 'tail', 'other'] as const;
 export type EccBytes = Readonly<Record<(typeof ECC_BYTES)[number], number>>;
 
-/** Bytes of a node under its memory cap; all 0 without one. */
+/** A node's memory budget in bytes. All fields are 0 without a memory limit. */
 export interface EccMemory {
   readonly capBytes: number;
-  /** What writes may still take. */
+  /** The bytes still available to writes. */
   readonly freeBytes: number;
-  /** Held back from writes, for deletes, cleaning, releases and rebuilds. */
+  /** The bytes withheld from writes and reserved for deletes, cleaning, releases and rebuilds. */
   readonly reserveBytes: number;
 }
 
-/** What a node of ecc mode knows of the cluster map and of its own right to answer. */
+/** An ecc-mode node's view of the cluster map and of its own lease. */
 export interface EccReport {
-  /** As the main thread has applied it; without groups until they have been created. */
+  /** The map as applied by the main thread. It has no groups until they have been created. */
   readonly map: ClusterMap;
-  /** Raft index up to which it has. */
+  /** The Raft index up to which the map has been applied. */
   readonly mapIndex: number;
   readonly incarnation: number;
-  /** Time left of the lease that this node may use, in ms; 0: it has none. */
+  /** The time left on this node's usable lease in ms, or 0 if it has none. */
   readonly leaseLeftMs: number;
-  /** What the node may hold, under --max-memory. */
+  /** The node's memory budget under --max-memory. */
   readonly memory: EccMemory;
-  /** Partitions that this node leads now. */
+  /** The number of partitions of which this node is primary. */
   readonly partitionsLed: number;
-  /** Groups that have lost more than the code can bear and wait for somebody to decide, as the leader has told last. */
+  /**
+   * The groups that have lost more shards than the code tolerates and await an operator's decision, as last reported by
+   * the leader.
+   */
   readonly lostGroups: readonly number[];
-  /** How far the learners are that this node feeds. */
+  /** The progress of the learners that this node is resyncing. */
   readonly transfers: readonly TransferReport[];
-  /** Bytes of segments that are kept though this node is out of their group: they need not be sent again. */
+  /** The bytes of segments retained although this node has left their group, so that they need not be sent again. */
   readonly candidateBytes: number;
-  /** Its memory cap could not hold its part: how long it waits before it tries again, in ms; 0: it does not wait. */
+  /**
+   * The backoff in ms before the node retries a resync that did not fit its memory limit, or 0 if it is not backing
+   * off.
+   */
   readonly refillPauseMs: number;
-  /** Places in groups that it has room for under its memory cap, those that it holds included. */
+  /** The number of shard positions that fit the node's memory limit, including those that it holds. */
   readonly mostPlaces: number;
 }

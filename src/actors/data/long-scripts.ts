@@ -1,6 +1,7 @@
 /**
- * A script that runs in turns, in either mode (docs/internals/replication.md, I27). Everything else is served meanwhile, but for scripts that declare one of its
- * keys: they would make it begin anew, as any write does to a key that it has looked at. There is one at a time, since each may hold much memory.
+ * Runs a time-sliced script, in either mode (docs/internals/replication.md, I27). All other requests are served
+ * meanwhile, except scripts that declare one of its keys: those would restart it, as does any write to a key that it
+ * has read. Only one runs at a time, because each may hold much memory.
  */
 import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
@@ -20,11 +21,11 @@ interface InProgress {
   readonly keys: ReadonlySet<string>;
   readonly script: LongScript;
   readonly clockOffsetMs: number;
-  /** Undefined while it runs. */
+  /** Undefined while the script is running. */
   outcome?: ScriptAnswer | KeyNeeded | undefined;
 }
 
-/** Why ecc mode does not carry out so many changes of a script; undefined if it does. */
+/** Returns the error if a script makes more changes than ecc mode allows, and otherwise undefined. */
 export function tooManyChanges(count: number): DcacheError | undefined {
   const most = LIMITS.maxEccScriptChanges;
   if (count <= most) return undefined;
@@ -39,18 +40,18 @@ export class LongScripts {
   private readonly onProgress: () => void;
   private current: InProgress | undefined;
 
-  /** @param onProgress whoever was told to wait may ask again */
+  /** @param onProgress Called when requests that had to wait may be retried. */
   constructor(scheduler: Pick<Scheduler, 'nextIteration'>, onProgress: () => void) {
     this.scheduler = scheduler;
     this.onProgress = onProgress;
   }
 
-  /** Whether one has run to its end, and waits for `take`. */
+  /** Whether a script has finished and is waiting for `take`. */
   get isReady(): boolean {
     return this.inProgress?.outcome !== undefined;
   }
 
-  /** Whether a script has to wait for the one that is under way. */
+  /** Returns whether a script must wait for the one in progress. */
   holdsUp(request: ScriptedTransaction): boolean {
     const { inProgress } = this;
     if (inProgress === undefined || inProgress.pending.request === request) return false;
@@ -58,8 +59,10 @@ export class LongScripts {
   }
 
   /**
-   * Of a long script that is not held up: what has come of it, which holds in this turn. Undefined: it runs, or has just been begun.
-   * @param clockOffsetMs if it has changed, the expiry times that the script has computed are wrong, and it starts again (I34)
+   * Starts a long script that is not held up, or collects its result, which is valid only in this event-loop iteration.
+   * Returns undefined if the script is running or has just started.
+   * @param clockOffsetMs If it has changed, the expiry times that the script has computed are wrong, and the script
+   *   restarts (I34).
    * @throws KeyNeeded
    */
   take(
@@ -83,7 +86,7 @@ export class LongScripts {
     return { ...outcome, ...(outcome.isStopped ? { unchanged: [], requests: [] } : script.effects()) };
   }
 
-  /** Nothing of it has happened. */
+  /** Abandons the current script, which has had no effect. */
   drop(): void {
     this.current?.script.end();
     this.current = undefined;

@@ -1,8 +1,9 @@
 /**
- * A request of a client at this node: one object from the door that it comes by to its reply. A door extends it and says how an answer is told; the RPC server,
- * the router and the partition note on it what they have to remember. There are many at a time, and each object more that an answer has to find is dear.
+ * A client request on this node, represented by one object from the listener to the reply. Each listener subclasses it
+ * to define how the reply is sent. The RPC server, the router and the partition keep their per-request state on it,
+ * because many requests are in flight and every extra object on the reply path is costly.
  *
- * It is settled once. What has to be tried anew after that is another request, which answers this one (`sequel`).
+ * A request is settled once. A retry after that is a new request, which replies through this one (`sequel`).
  */
 import { IndexedSet } from '../../base/indexed-set.js';
 import { DcacheError } from '../../base/errors.js';
@@ -13,14 +14,14 @@ import { type Caller, type KvReply, type KvRequest, releaseReply, requestBytes }
 import { NO_INVALIDATIONS } from '../../store/watch/invalidations.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
-/** Hears of an outcome before the door does. */
+/** Observes a request's outcome before the listener does. */
 export interface Counting {
   onReply(pending: PendingRequest, answer: KvAnswer): void;
-  /** False: it is tried again, and has not failed yet. */
+  /** Returns false if the request is being retried and has not failed yet. */
   onFailure(pending: PendingRequest, error: DcacheError): boolean;
 }
 
-/** Those that a request is among while it is under way. */
+/** The set of in-flight requests that a request belongs to. */
 export interface Among {
   onSettled(pending: PendingRequest): void;
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
@@ -29,50 +30,50 @@ export interface Among {
 const NOT_ASKED: KvRequest = { type: 'count' };
 
 export abstract class PendingRequest<Request extends KvRequest = KvRequest> implements Caller {
-  /** From when it is counted or taken in. */
+  /** The request, set when it is counted or accepted. */
   request = NOT_ASKED as Request;
   settled = false;
-  /** Its change has a place in a log: others may have come behind it, so that it is not tried again. */
+  /** Whether its change has a position in a log. Later changes may follow it there, so it is not retried. */
   isPlaced = false;
 
   // The RPC server's.
   counting: Counting | undefined;
-  /** Address of the client; undefined for what another node forwards, which has noted it. */
+  /** The client's address. Undefined for a forwarded request, since the forwarding node has recorded it. */
   from: string | undefined;
-  /** By performance.now(). */
+  /** The arrival time, by performance.now(). */
   askedAtMs = 0;
-  /** Before the next try; 0: the client tries again himself. */
+  /** The backoff before the next retry. 0 means that the client retries by itself. */
   pauseMs = 0;
 
   // The router's.
   among: Among | undefined;
-  /** In the list of those; -1: it is in none. */
+  /** The index in the set of in-flight requests, or -1 if it is in none. */
   place = -1;
-  /** What it counts for there. */
+  /** The bytes that it counts for in that set. */
   bytes = 0;
-  /** Forwarded by another node, so not to be forwarded again. */
+  /** Whether another node forwarded it, in which case it is not forwarded again. */
   forwarded = false;
   timeoutMs = 0;
-  /** On the scheduler's clock. */
+  /** The deadline, on the scheduler's clock. */
   deadlineMs = 0;
-  /** Whether the request may have had an effect: from here on a failure means "unknown" for a write. */
+  /** Whether the request may have had an effect. Once it is set, a failed write has an unknown outcome. */
   mayHaveApplied = false;
-  /** The node that it is forwarded to; empty: none. */
+  /** The node that it was forwarded to, or empty if none. */
   askedOf: NodeId | '' = '';
 
   // The partition's, in ecc mode, from when it is decided.
   decided: KvReply | undefined;
-  /** Everything that the answer rests on is committed with this index. */
+  /** The log index that must be committed before the reply may be sent. */
   restsOn = 0;
-  /** Whether it has put something into the log itself. */
+  /** Whether the request has itself written to the log. */
   hasCommand = false;
-  /** Of copies that are older than what it has looked at (I30). */
+  /** The pending invalidations of near-cache copies older than what the request has read (I30). */
   recalls = NO_INVALIDATIONS;
 
   protected abstract answered(answer: KvAnswer): void;
   protected abstract refused(error: DcacheError): void;
 
-  /** A request that was refused when it was decided fails. */
+  /** Settles the request with its reply. A reply that is a refusal makes the request fail. */
   done(reply: KvReply): void {
     if (this.settled) return releaseReply(reply);
     this.settled = true;
@@ -91,18 +92,18 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     this.isPlaced = true;
   }
 
-  /** From the node that it is forwarded to, or from whoever answers before it is taken in. */
+  /** Receives the reply from the node that it was forwarded to, or from code that replies before it is accepted. */
   onReply(reply: KvReply): void {
     this.done(reply);
   }
 
-  /** From the same. */
+  /** Receives a failure from the same sources as `onReply`. */
   onFailure(failure: DcacheError): void {
     if (this.among === undefined) this.failed(failure);
     else if (!this.settled) this.among.onForwardFailed(this, failure);
   }
 
-  /** Of one that is settled without an outcome: the caller of the request that goes on in its place. */
+  /** For a request that was settled without an outcome, returns the caller for the request that replaces it. */
   sequel(): Caller {
     return {
       onReply: (reply) => this.tell(reply),
@@ -122,7 +123,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 }
 
-/** Of a caller that is no request itself. */
+/** Wraps a caller that is not itself a PendingRequest. */
 class Relayed extends PendingRequest {
   private readonly caller: Caller<KvAnswer>;
 
@@ -145,7 +146,10 @@ class Relayed extends PendingRequest {
   }
 }
 
-/** The caller itself if it is a request that nobody has taken in yet, else one that answers him. */
+/**
+ * Returns the caller itself if it is a PendingRequest that has not been accepted yet, and otherwise a new one that
+ * replies to the caller.
+ */
 export function pendingOf<Request extends KvRequest>(
   request: Request,
   caller: Caller<KvAnswer>,
@@ -159,13 +163,16 @@ export function pendingOf<Request extends KvRequest>(
 const SWEEP_MS = 20;
 
 export interface PendingRequestsDeps {
-  /** What to tell a request whose time has run out. */
+  /** Returns the error for a request whose deadline has passed. */
   deadlineError(pending: PendingRequest): DcacheError;
-  /** The node that was asked does not answer it. */
+  /** Called when a forwarded request has failed. */
   onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
 }
 
-/** Client requests under way on this node: bounded in number and bytes, each settled exactly once, none for longer than its deadline. */
+/**
+ * The client requests in flight on this node. They are bounded in number and bytes, and each is settled exactly once,
+ * by its deadline at the latest.
+ */
 export class PendingRequests implements Among {
   private readonly scheduler: Scheduler;
   private readonly open = new IndexedSet<PendingRequest>();
@@ -180,7 +187,7 @@ export class PendingRequests implements Among {
     this.deps = deps;
   }
 
-  /** Borrowed, as of a Bag. */
+  /** The requests in flight. The array is borrowed, as with IndexedSet. */
   get all(): readonly PendingRequest[] {
     return this.open.all;
   }
@@ -193,12 +200,12 @@ export class PendingRequests implements Among {
     return this.openBytes;
   }
 
-  /** Requests that were ever taken in. */
+  /** The total number of requests ever accepted. */
   get accepted(): number {
     return this.acceptedTotal;
   }
 
-  /** Takes a request in, to be routed. Undefined when the bounds are reached: the caller has been told so. */
+  /** Accepts a request for routing. If a limit is reached, it fails the caller and returns undefined. */
   accept<Request extends KvRequest>(
     request: Request,
     timeoutMs: number,
@@ -225,7 +232,7 @@ export class PendingRequests implements Among {
     return pending;
   }
 
-  /** In place of a request that another node may never answer, and whose answer is not heard any more. */
+  /** Replaces a forwarded request that the other node may never answer. A late reply to the original is ignored. */
   renew(pending: PendingRequest): PendingRequest {
     const { request, bytes, forwarded, timeoutMs, deadlineMs } = pending;
     pending.settled = true;
@@ -246,7 +253,7 @@ export class PendingRequests implements Among {
     if (this.onEmpty !== undefined && this.open.size === 0) this.onEmpty();
   }
 
-  /** Resolves when nothing is under way any more. */
+  /** Resolves when no request is in flight. */
   drained(): Promise<void> {
     if (this.open.size === 0) return Promise.resolve();
     return new Promise((resolve) => {

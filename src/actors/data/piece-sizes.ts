@@ -1,8 +1,8 @@
-/** How large values are cut, in both modes; smaller in simulations. */
+/** Defines how large values are split into pieces, in both modes. Simulations use smaller sizes. */
 import { LIMITS } from '../../base/limits.js';
 
 export interface PieceSizes {
-  /** A value above this goes in pieces. */
+  /** Values larger than this are split into pieces. */
   readonly largeValueBytes: number;
   readonly pieceBytes: number;
   readonly maxInFlightBytes: number;

@@ -1,6 +1,7 @@
 /**
- * What the routers of both modes have in common: client requests of this node from when they are taken in until they are answered. They wait
- * here while nobody can take them, are sent on to the node that can, look again when it has refused, and are told when their time runs out.
+ * The base class of both modes' routers, which own this node's client requests from acceptance to reply. It parks
+ * requests while no node can take them, forwards them to the node that can, reroutes them after a refusal, and fails
+ * them at their deadline.
  */
 import { DcacheError } from '../../base/errors.js';
 import { type ClusterView, describeShortage } from '../../cluster/view.js';
@@ -8,10 +9,10 @@ import { type Caller, isWrite, type KvRequest } from '../../store/requests.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import { type PendingRequest, PendingRequests } from './pending-request.js';
 
-/** Takes a request to another node. */
+/** Forwards a request to another node. */
 export interface Forwarder {
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void;
-  /** Requests for that node are to be expected. */
+  /** Announces that requests for that node are likely to follow. */
   prepare?(clientAddress: string): void;
 }
 
@@ -24,15 +25,15 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
   protected readonly deps: Parts;
   protected readonly pending: PendingRequests;
   protected view: ClusterView | undefined;
-  /** What keeps this node from taking part, if something does. */
+  /** The reason why this node cannot participate in the cluster, if any. */
   protected obstacle: string | undefined;
-  /** Why this node refuses all requests for the time being, so that clients turn to other nodes. */
+  /** The reason why this node temporarily refuses all requests, so that clients use other nodes. */
   outOfService: string | undefined;
   protected draining = false;
   private readonly backoff: RetryBackoff;
   private parked: PendingRequest[] = [];
 
-  /** @param longestWaitMs of a request that was refused elsewhere, before it looks again */
+  /** @param longestWaitMs The maximum backoff before a request refused by another node is rerouted. */
   constructor(deps: Parts, longestWaitMs: number) {
     this.deps = deps;
     this.pending = new PendingRequests(deps.scheduler, {
@@ -42,14 +43,14 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     this.backoff = new RetryBackoff(longestWaitMs);
   }
 
-  /** Why this node cannot serve now; undefined when it can. */
+  /** The reason why this node cannot serve now, or undefined if it can. */
   abstract get notServing(): string | undefined;
-  /** What requests fail with that only wait, because too few nodes are up; undefined while waiting is of use. */
+  /** The error for waiting requests when too few nodes are up, or undefined while waiting may still succeed. */
   abstract get shortage(): DcacheError | undefined;
-  /** What a request is told that nobody has taken while this node could not serve. */
+  /** The error for a request that no node took while this node could not serve. */
   protected abstract get unserved(): DcacheError | undefined;
   protected abstract route(pending: PendingRequest): void;
-  /** Another node does not answer it, for that reason. */
+  /** Handles the failure of a forwarded request. */
   protected abstract onForwardFailed(pending: PendingRequest, failure: DcacheError): void;
 
   get requestsInFlight(): number {
@@ -60,7 +61,10 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     return this.view;
   }
 
-  /** @param request valid (store/requests.ts). @param forwarded it comes from another node, so it is answered here or not at all. */
+  /**
+   * @param request A validated request (store/requests.ts).
+   * @param forwarded Whether it comes from another node, in which case it is never forwarded again.
+   */
   ask(request: KvRequest, timeoutMs: number, forwarded: boolean, caller: Caller): void {
     if (this.draining) return caller.onFailure(stopping());
     if (this.outOfService !== undefined) {
@@ -70,14 +74,14 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     if (pending !== undefined) this.route(pending);
   }
 
-  /** Accepts nothing more and resolves when everything under way is answered or its deadline has passed. */
+  /** Stops accepting requests, and resolves when every request in flight is answered or past its deadline. */
   async drain(): Promise<void> {
     this.draining = true;
     for (const parked of this.takeParked()) parked.failed(stopping());
     await this.pending.drained();
   }
 
-  /** Ends whatever is still under way. */
+  /** Fails all requests still in flight. */
   stop(): void {
     this.draining = true;
     this.pending.failAll((pending) =>
@@ -87,12 +91,12 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     );
   }
 
-  /** Lets go of parked requests whose time has run out. */
+  /** Drops parked requests that have timed out. */
   forgetSettled(): void {
     this.parked = this.parked.filter(({ settled }) => !settled);
   }
 
-  /** Waits until `unpark`, unless that is of no use. */
+  /** Parks the request until `unpark`, or fails it if waiting is futile. */
   protected park(pending: PendingRequest): void {
     if (pending.settled) return;
     const error = this.draining ? stopping() : this.shortage;
@@ -104,14 +108,17 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     for (const pending of this.takeParked()) if (!pending.settled) this.route(pending);
   }
 
-  /** Asks another node, whose answer is the request's. */
+  /** Forwards the request to another node, whose reply settles it. */
   protected forward(pending: PendingRequest, address: string): void {
     pending.mayHaveApplied = true;
     const timeoutMs = Math.max(1, Math.floor(pending.deadlineMs - this.deps.scheduler.nowMs()));
     this.deps.forwarder.forward(address, pending.request, timeoutMs, pending);
   }
 
-  /** Another node has not done it: what it knows or this one is older than the truth, and has a moment to change. */
+  /**
+   * Reroutes a request that another node did not execute. One of the two nodes has a stale view, so this backs off
+   * first.
+   */
   protected routeAgain(pending: PendingRequest): void {
     pending.mayHaveApplied = false;
     pending.askedOf = '';
@@ -145,8 +152,8 @@ function stopping(): DcacheError {
 const FIRST_MS = 2;
 
 /**
- * When a request that another node has refused looks again where to go: soon at first, since the views of two nodes differ for a
- * moment only, then after twice as long each time.
+ * Exponential backoff for rerouting a request that another node has refused. The first delay is short, because two
+ * nodes' views differ only briefly, and each further delay doubles.
  */
 export class RetryBackoff {
   private readonly longestMs: number;
@@ -156,7 +163,7 @@ export class RetryBackoff {
     this.longestMs = longestMs;
   }
 
-  /** How long that request waits now, in ms. */
+  /** Returns the request's next delay, in ms. */
   waitMs(pending: PendingRequest): number {
     const waitMs = this.nextMs.get(pending) ?? FIRST_MS;
     this.nextMs.set(pending, Math.min(this.longestMs, 2 * waitMs));
@@ -164,12 +171,18 @@ export class RetryBackoff {
   }
 }
 
-/** Whether too few voters are up, so that waiting for an election is of no use. A node that does not vote yet cannot tell. */
+/**
+ * Returns whether too few voters are up, so that waiting for an election is futile. A node that is not a voter yet
+ * cannot tell.
+ */
 export function lacksNodes(view: ClusterView): boolean {
   return !isJoining(view) && view.up < view.needed;
 }
 
-/** Why there is nobody to lead a request to. @param obstacle what keeps this node from taking part, if something does. */
+/**
+ * Builds the error that explains why no node can take a request.
+ * @param obstacle The reason why this node cannot participate in the cluster, if any.
+ */
 export function noLeaderError(view: ClusterView, obstacle: string | undefined): DcacheError {
   if (obstacle !== undefined) return new DcacheError('NO_LEADER', `this node cannot participate: ${obstacle}`);
   if (view.role === 'removed') {

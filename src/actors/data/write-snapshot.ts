@@ -1,23 +1,23 @@
-/** Makes a snapshot of the state machine durable, in both modes: a file, and word of it to the control side. */
+/** Makes a snapshot of the state machine durable, in both modes. It writes the file and notifies the control side. */
 import { errorFields, type Logger } from '../../base/log.js';
 import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
 import type { SnapshotFiles } from './snapshot-files.js';
 
 export interface SnapshotToWrite {
-  /** The state is that after this entry. */
+  /** The last entry that the snapshot includes. */
   readonly index: number;
   readonly term: number;
-  /** Taken one by one, as they are written. */
+  /** The content, consumed lazily as it is written. */
   readonly pieces: Iterable<Uint8Array>;
   readonly files: SnapshotFiles;
   readonly logger: Logger;
-  /** The node ends: the file is not needed any more, and nobody is told. */
+  /** Returns whether the node is stopping, in which case the file is abandoned without notification. */
   readonly isStopped: () => boolean;
-  /** To the control side: the file is durable; undefined: it could not be written. */
+  /** Tells the control side that the file is durable, or (undefined) could not be written. */
   readonly onWritten: (written: WrittenSnapshot | undefined) => void;
 }
 
-/** Never rejects: a snapshot that cannot be written leaves the log longer than need be, and is told. */
+/** Writes the snapshot, and never rejects. A failure is reported, and only leaves the log longer than necessary. */
 export async function writeSnapshot(snapshot: SnapshotToWrite): Promise<void> {
   const { index, term, pieces, files, logger, isStopped, onWritten } = snapshot;
   try {

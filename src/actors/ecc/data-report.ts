@@ -1,11 +1,17 @@
-/** The main thread's part of the heartbeats, put together from all groups and told to the control thread (cluster/leases/heartbeat.ts). */
+/**
+ * Assembles the main thread's part of the heartbeats from all groups, and sends it to the control thread
+ * (cluster/leases/heartbeat.ts).
+ */
 import type { NodeId } from '../../base/ids.js';
 import { sameRequests, type DataReport } from '../../cluster/leases/heartbeat.js';
 import type { Replica } from './replica.js';
 
-/** What is only numbers is told this often; what a change of the map may wait for, at once. */
+/**
+ * The report interval when only statistics have changed. Anything that a map change may wait for is reported
+ * immediately.
+ */
 const REPORT_MS = 40;
-/** What has not changed wakes the other thread no more often than this. */
+/** The minimum interval at which an unchanged report wakes the control thread. */
 const SAME_REPORT_MS = 500;
 
 export function reportOf(
@@ -49,7 +55,7 @@ export class Reporter {
   }
 }
 
-/** Of two reports with the same requests: whether they say the same. */
+/** Returns whether two reports with the same requests also have the same statistics. */
 function sameNumbers(a: DataReport, b: DataReport): boolean {
   const numbers = ({ unacknowledged, lastIndexes, freeBytes, mostPlaces }: DataReport): string =>
     JSON.stringify([unacknowledged, lastIndexes, freeBytes, mostPlaces]);

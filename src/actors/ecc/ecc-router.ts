@@ -1,10 +1,10 @@
 /**
- * Takes every client request of this node in ecc mode to the primary of its partition: to the service here, or to the node that
- * the map names. What concerns all partitions is asked of each.
+ * Routes this node's client requests in ecc mode to the primary of their partition: the local service, or the node that
+ * the map names. Requests that concern all partitions are sent to each.
  *
- * The map of another node may be older or newer: a node that is not the primary of what it is asked for refuses with WRONG_NODE,
- * and the one who asked looks again. While a partition has no primary requests wait for the map to change, unless fewer nodes
- * are up than are needed.
+ * Another node's map may be older or newer. A node that is not the primary of the requested partition refuses with
+ * WRONG_NODE, and the sender reroutes. While a partition has no primary, requests wait for a map change, unless too few
+ * nodes are up.
  */
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
@@ -19,44 +19,50 @@ import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
-/** Longest wait of a request that was refused elsewhere. */
+/** The maximum backoff of a request that another node has refused. */
 const LOOK_AGAIN_MS = 20;
-/** Codes of another node that say nothing is done and another node, or this one a little later, may do it. */
+/**
+ * Error codes from another node that mean that nothing was executed, and that a retry elsewhere or slightly later may
+ * succeed.
+ */
 const ELSEWHERE: readonly ErrorCode[] = ['WRONG_NODE', 'NO_LEADER', 'UNREACHABLE', 'SHUTTING_DOWN'];
 
 export interface EccRouterDeps extends RequestRouterDeps {
   readonly self: NodeId;
   readonly troubles: UnavailableGroups;
-  /** Answers a request for that partition. False while this node is not its primary, nor is becoming it. */
+  /** Serves a request for that partition. Returns false if this node neither is nor is becoming its primary. */
   serve(name: PartitionName, pending: PendingRequest): boolean;
 }
 
-/** A partition, and who leads it as far as this node knows. */
+/** A partition and its primary, as far as this node knows. */
 interface Route {
   readonly name: PartitionName;
-  /** Undefined: nobody does. */
+  /** Undefined if the partition has no primary. */
   readonly primary: NodeId | undefined;
-  /** Where he takes requests; empty: that is not known. */
+  /** The primary's client address, or empty if unknown. */
   readonly address: string;
 }
 
 export class EccRouter extends RequestRouter<EccRouterDeps> {
-  /** Too few nodes are up, or too few members of some group. Only read by others: it is decided when it changes. */
+  /**
+   * Whether too few nodes, or too few members of some group, are up. It is recomputed on each change and is read-only
+   * for other classes.
+   */
   isHindered = false;
   private map: ClusterMap = EMPTY_MAP;
-  /** By number of the partition. Empty until there are groups. */
+  /** The routes by partition number. Empty until groups exist. */
   private routes: readonly Route[] = [];
 
   constructor(deps: EccRouterDeps) {
     super(deps, LOOK_AGAIN_MS);
   }
 
-  /** Requests that were ever taken in. */
+  /** The total number of requests ever accepted. */
   get requestsAccepted(): number {
     return this.pending.accepted;
   }
 
-  /** Why this node cannot serve now; undefined when it can. */
+  /** The reason why this node cannot serve now, or undefined if it can. */
   get notServing(): string | undefined {
     if (this.draining) return 'the node is stopping';
     if (this.outOfService !== undefined) return this.outOfService;
@@ -95,18 +101,18 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     this.obstacle = message;
   }
 
-  /** Too few members of other groups are up than before. */
+  /** Called when the set of groups with too few running members has changed. */
   onUnavailableGroups(): void {
     this.isHindered = this.shortage !== undefined || this.deps.troubles.isAnyTold;
     this.unpark();
   }
 
-  /** This node has become primary of a partition, or is not any more. */
+  /** Called when this node has become, or ceased to be, the primary of a partition. */
   onRoles(): void {
     this.unpark();
   }
 
-  /** These nodes are about to lead what this one is asked for. */
+  /** Prepares to forward requests to these nodes, which are about to take over partitions from this one. */
   prepareFor(nodeIds: ReadonlySet<NodeId>): void {
     const { self, forwarder } = this.deps;
     for (const { nodeId, clientAddress } of this.view?.members ?? []) {
@@ -114,7 +120,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     }
   }
 
-  /** From a service that is not to answer it any more. */
+  /** Takes back a request from a service that can no longer answer it. */
   giveBack(pending: PendingRequest): void {
     this.park(pending);
   }
@@ -123,12 +129,12 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return { view: this.view, map: this.map, obstacle: this.hindrance };
   }
 
-  /** What one other node says is no obstacle to a node that has its place and follows a leader. */
+  /** The obstacle to report. One peer's objection does not count once this node has enrolled and follows a leader. */
   private get hindrance(): string | undefined {
     return (this.view?.leader ?? 0) === 0 ? this.obstacle : undefined;
   }
 
-  /** Where a request about that key belongs; undefined while none is taken in. */
+  /** Returns the partition of the key, or undefined while no requests are accepted. */
   partitionOf(key: Uint8Array): PartitionName | undefined {
     return this.draining ? undefined : this.routes[this.numberOf(key)]?.name;
   }
@@ -147,7 +153,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     else pending.failed(new DcacheError('INVALID_ARGUMENT', `there are ${this.routes.length} partitions`));
   }
 
-  /** Never rejects. */
+  /** Sends the request to every partition. Never rejects. */
   private async routeToAll(pending: PendingRequest): Promise<void> {
     const { request } = pending;
     const { length: partitions } = this.routes;
@@ -170,7 +176,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     }
   }
 
-  /** Takes the request to whoever leads the partition. */
+  /** Routes the request to the primary of the partition. */
   private take(pending: PendingRequest, route: Route): void {
     const { name, primary, address } = route;
     const trouble = this.isHindered ? this.deps.troubles.withoutPrimary(name) : undefined;
@@ -198,7 +204,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     else pending.failed(failure);
   }
 
-  /** A node that is primary no more may be down or cut off, and never answer. Reads need not wait for it. */
+  /** Reroutes reads that were sent to a former primary, which may be down or partitioned and never reply. */
   private rerouteReads(): void {
     for (const pending of [...this.pending.all]) {
       const { request, askedOf } = pending;
@@ -224,11 +230,14 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
 export interface Knowledge {
   readonly view: ClusterView | undefined;
   readonly map: ClusterMap;
-  /** What keeps this node from taking part, if something does. */
+  /** The reason why this node cannot participate in the cluster, if any. */
   readonly obstacle: string | undefined;
 }
 
-/** @param partition what was asked for, if it is known. Definitely not done, and worth another try. */
+/**
+ * Builds the error for a request without a primary. The request was definitely not executed and may be retried.
+ * @param partition The requested partition, if known.
+ */
 export function noPrimaryError(knowledge: Knowledge, partition: PartitionName | undefined): DcacheError {
   const { view, map, obstacle } = knowledge;
   if (view === undefined) return new DcacheError('NO_LEADER', 'this node is starting; try again in a moment');
@@ -243,14 +252,14 @@ export function noPrimaryError(knowledge: Knowledge, partition: PartitionName | 
 
 const NUMBER_BYTES = 2;
 
-/** Sends a request that names a partition on its way. */
+/** Routes a request that names its partition. */
 export type Ask = (request: KvRequest) => Promise<KvReply>;
 
 /**
- * Requests that concern all partitions, as requests for one partition each: count and flush ask all of them at a time, a page of
- * a scan one after the other, in order.
+ * Splits requests that concern all partitions into one request per partition. Count and flush query all partitions
+ * concurrently; a scan page visits them one at a time, in order.
  *
- *   cursor of a scan := partition number(2 bytes, big-endian) cursor of its store      empty: from the beginning
+ *   scan cursor := partition number(2 bytes, big-endian) cursor of its store      empty: start from the beginning
  */
 export async function countAll(partitions: number, ask: Ask): Promise<KvReply> {
   const replies = await Promise.all(eachPartition(partitions, (partition) => ask({ type: 'count', partition })));
@@ -264,7 +273,7 @@ export async function countAll(partitions: number, ask: Ask): Promise<KvReply> {
   return { type: 'count', keys, ...(marked.length === 0 ? {} : { marked }) };
 }
 
-/** Rejects with OUTCOME_UNKNOWN when some partitions are empty now and others may not be. */
+/** Flushes all partitions. Rejects with OUTCOME_UNKNOWN if some are now empty and others may not be. */
 export async function flushAll(
   partitions: number,
   request: Extract<KvRequest, { readonly type: 'flush' }>,
@@ -285,9 +294,9 @@ export async function flushAll(
 }
 
 /**
- * One page. Goes on to the next partition while there is room; with values only while nothing was found, since values make a
- * page of their own large enough.
- * @throws DcacheError INVALID_ARGUMENT for a cursor of another cluster.
+ * Returns one page of a scan. It continues into the next partition while the page has space. With values it does so
+ * only while the page is empty, because values already make a page large enough.
+ * @throws DcacheError INVALID_ARGUMENT for a cursor from another cluster.
  */
 export async function scanAll(partitions: number, request: ScanRequest, ask: Ask): Promise<ScanReply> {
   const entries: ScanEntry[] = [];

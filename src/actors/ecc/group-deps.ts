@@ -1,4 +1,4 @@
-/** What the groups of one node share: memory, threads, links and clocks. */
+/** Defines the dependencies that a node's groups share: memory, threads, links and clocks. */
 import type { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -19,59 +19,59 @@ import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { ShardBuffers } from '../recovery/shard-buffers.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
-/** What the node gives them. */
+/** The dependencies that the node provides to its groups. */
 export interface NodeDeps {
   readonly spec: ReplicaSpec;
   readonly pool: RebuildPool;
   readonly links: Pick<DataLinks, 'send'>;
   readonly lease: { isHeldFor(group: number): boolean; leftMsFor(group: number): number };
   readonly nearRules: NearRules;
-  /** Reads are confirmed by the other members; else the lease is enough. */
+  /** Whether reads are confirmed by the other members. Otherwise the lease suffices. */
   readonly confirmsReads: boolean;
-  /** Makes values smaller before they are stored. */
+  /** Compresses a write's values before they are stored. */
   readonly pack: (write: KeyWrite) => KeyWrite;
-  /** What is to be stored of the value of `key`; undefined: it stays as it is. */
+  /** Returns the compressed value for `key`, or undefined if it is to be stored unchanged. */
   packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
-  /** For a partition that this node leads from now on. */
+  /** Creates the recompression state for a partition of which this node has just become primary. */
   newRepacking(): Repacking;
-  /** Undefined: scripts are refused. */
+  /** If undefined, scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
-  /** Who wants to hear of keys; undefined: nobody ever does. */
+  /** The table of key watchers, or undefined if there never are any. */
   readonly watch?: KeyWatch | undefined;
-  /** Of the cluster (cluster/cluster-version.ts), as it is now. */
+  /** Returns the current cluster version (cluster/cluster-version.ts). */
   clusterVersion(): number;
   readonly scheduler: Scheduler;
   readonly wallMs: () => number;
-  /** How large values are cut; by LIMITS if left out. */
+  /** How large values are split. Defaults to the values in LIMITS. */
   readonly pieceSizes?: PieceSizes | undefined;
-  /** Segments of a holder that has been away for so long are rebuilt before they are asked for; 0: never. */
+  /** After a holder has been down this long, its segments are rebuilt proactively. 0 means never. */
   readonly rebuildDelayMs: number;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Whether `shortage`, `troubles` or `diskTrouble` may have something to say. */
+  /** Returns whether `shortage`, `troubles` or `diskTrouble` may report a problem. */
   readonly isHindered: () => boolean;
   shortage(): DcacheError | undefined;
   readonly troubles: UnavailableGroups;
   giveBack(pending: PendingRequest): void;
-  /** Why nothing can be written now, while the journal waits for a disk that has failed. */
+  /** Returns the error for writes while the journal waits for a failed disk. */
   diskTrouble(): DcacheError | undefined;
   /** Whether acknowledgements wait for a disk that has failed or hangs. */
   isDiskStuck(): boolean;
-  /** What this node has read of that group from its disk is less than it had acknowledged. */
+  /** Called when the data that this node restored for that group from disk is less than it had acknowledged. */
   onOldDisk(group: number): void;
 }
 
-/** What LocalGroups adds for each of its groups. */
+/** The dependencies that LocalGroups adds for each of its groups. */
 export interface GroupDeps extends NodeDeps {
   readonly buffers: ShardBuffers;
-  /** For upkeep, which may wait. */
+  /** Time slices for maintenance, which can be deferred. */
   readonly slices: Slices;
   readonly turns: RebuildScheduler;
   readonly steps: GroupSteps;
   /** Scrubs this stripe soon. */
   suspect(group: number, stripe: number): void;
-  /** Lets the cores of all groups say what is to be done, and does it. */
+  /** Steps the cores of all groups and carries out their output. */
   pump(): void;
-  /** The same for that group, once in the next turn. */
+  /** Steps that group once, in the next event-loop iteration. */
   pumpLater(group: number): void;
 }

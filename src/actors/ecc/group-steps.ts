@@ -1,12 +1,15 @@
-/** Lets those groups of a node step in which something has happened, once a turn: with many groups, most requests concern few of them. */
+/**
+ * Steps only those groups of a node that have pending work, once per event-loop iteration. With many groups, most
+ * requests touch few of them.
+ */
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { MemoryReclaim } from './memory-reclaim.js';
 
-/** What is seen here of a LocalGroup. */
+/** The part of LocalGroup that this module uses. */
 interface SteppingGroup {
-  /** It will step in this turn. */
+  /** Whether the group will step in this event-loop iteration. */
   isDue: boolean;
-  /** Whether services have come or gone. */
+  /** Returns whether partition services were added or removed. */
   step(nowMs: number): boolean;
   readonly handOver: { step(nowMs: number): boolean };
   readonly replica: { readonly waitsToCommit: boolean };
@@ -15,9 +18,12 @@ interface SteppingGroup {
 export interface GroupStepsDeps {
   readonly scheduler: Scheduler;
   readonly reclaim: Pick<MemoryReclaim, 'isInProgress' | 'step'>;
-  /** A partition has, or has lost, its service here. */
+  /** Called when a partition's service has been created or removed on this node. */
   onRoles(): void;
-  /** The Raft leader has to act: a group has been let go of as planned, or a commit waits for it. */
+  /**
+   * Called when the Raft leader must act: a group has been released in a graceful handover, or a commit is waiting for
+   * the leader.
+   */
   onReportDue(): void;
 }
 
@@ -40,7 +46,7 @@ export class GroupSteps {
     this.due = this.due.filter((group) => group !== left);
   }
 
-  /** What that leads to here is for the next turn. */
+  /** Steps the groups now. Any follow-up work is left for the next event-loop iteration. */
   now(groups: readonly SteppingGroup[]): void {
     if (this.stopped) return;
     const { scheduler, reclaim } = this.deps;

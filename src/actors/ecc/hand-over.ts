@@ -1,30 +1,31 @@
 /**
- * A planned hand-over of what this node leads in one group (cluster/placement/planned-hand-over.ts): drains the partitions, then lets go of
- * them. Reads are answered until then; what would change something waits in its service and, once another node leads, goes there.
+ * Gracefully hands over this node's primary roles in one group (cluster/placement/planned-hand-over.ts): it drains the
+ * partitions and then releases them. Reads are served until then. Writes wait in their service and are forwarded once
+ * another node is primary.
  *
- * When draining takes too long, because a backup hangs say, the partitions are served again until the leader asks anew, which it
- * does with its next reply: a plan is no reason to stop.
+ * If draining takes too long, for example because a replica hangs, the partitions resume serving until the leader asks
+ * again in its next reply. A planned handover must not cause an outage.
  */
 import type { Logger } from '../../base/log.js';
 import type { PartitionService } from './partition/partition-service.js';
 import type { Replica } from './replica.js';
 
-/** Several round trips between nodes that are busy. */
+/** The drain timeout, which allows for several round trips between busy nodes. */
 const PATIENCE_MS = 500;
 
 interface HandOverDeps {
   readonly group: number;
   readonly replica: Pick<Replica, 'epoch' | 'letGo'>;
   readonly logger: Logger;
-  /** Of the partitions that are led here. */
+  /** Returns the services of the partitions for which this node is primary. */
   services(): Iterable<Pick<PartitionService, 'drain' | 'resume' | 'isDrained'>>;
-  /** What is under way will not be committed here. */
+  /** Returns whether the writes in flight can no longer be committed on this node. */
   isStuck?(): boolean;
 }
 
 export class HandOver {
   private readonly deps: HandOverDeps;
-  /** Epoch in which the group is being handed over; 0: it is not. */
+  /** The epoch in which the group is being handed over, or 0 if no handover is in progress. */
   private epoch = 0;
   private sinceMs = 0;
   private hasLetGo = false;
@@ -33,7 +34,7 @@ export class HandOver {
     this.deps = deps;
   }
 
-  /** Else `step` has nothing to do. */
+  /** Whether a handover is requested. Otherwise `step` has nothing to do. */
   get isAskedFor(): boolean {
     return this.epoch !== 0;
   }
@@ -49,7 +50,10 @@ export class HandOver {
     for (const service of this.deps.services()) service.drain();
   }
 
-  /** To be called when something is committed, when the map has changed, and every few milliseconds. @returns whether it has let go now. */
+  /**
+   * Advances the handover. Call it after commits, after map changes, and every few milliseconds.
+   * @returns Whether this call released the group.
+   */
   step(nowMs: number): boolean {
     if (!this.isAskedFor) return false;
     const { group, replica, logger } = this.deps;

@@ -1,11 +1,14 @@
 /**
- * This node's way out of all its groups before it stops, while it goes on serving: it says in its heartbeats that it is leaving, the
- * leader of the map takes it out of one group after the other, and partitions that it leads are handed over in good order.
+ * Takes this node out of all its groups before it stops, while it keeps serving. Its heartbeats announce that it is
+ * leaving, the Raft leader removes it from one group after another, and its primary roles are handed over gracefully.
  */
 import { sameMember, type ClusterMap, type GroupMember } from '../../cluster/map/cluster-map.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
-/** Longer than everything that has to be waited for while nobody is on the way into a group: a new leader's quiet time, hand-overs. */
+/**
+ * The timeout while no learner is joining a group. It exceeds everything that must be waited for then: a new leader's
+ * quiet period and the handovers.
+ */
 const LEAVE_MS = 10_000;
 
 export class Leave {
@@ -13,7 +16,10 @@ export class Leave {
   private readonly scheduler: Scheduler;
   private begun: Promise<void> | undefined;
   private finish: () => void = () => undefined;
-  /** Others are about to hold what this node holds. It would be lost if this node stopped before, however long they take. */
+  /**
+   * Whether other nodes are still copying this node's data. It would be lost if this node stopped first, however long
+   * they take.
+   */
   private othersLearn = false;
 
   constructor(self: GroupMember, scheduler: Scheduler) {
@@ -26,8 +32,8 @@ export class Leave {
   }
 
   /**
-   * Resolves when this node has a part in no group, when waiting is of no use, or when nobody has been on the way into a group of its own for
-   * LEAVE_MS. Idempotent.
+   * Starts leaving. Resolves when this node is in no group, when waiting is futile, or when no learner has been joining
+   * any of its groups for LEAVE_MS. Idempotent.
    */
   begin(): Promise<void> {
     this.begun ??= new Promise((resolve) => {
@@ -44,7 +50,7 @@ export class Leave {
     return this.begun;
   }
 
-  /** @param isOfNoUse there is no leader who could take this node out. */
+  /** @param isOfNoUse Whether there is no leader that could remove this node. */
   onKnown(map: ClusterMap, isOfNoUse: boolean): void {
     const isSelf = (member: GroupMember): boolean => sameMember(member, this.self);
     const hasPart = map.groups.some(({ inSync, joining }) => [...inSync, ...joining].some(isSelf));
@@ -54,7 +60,7 @@ export class Leave {
     if (isOfNoUse || !hasPart) this.finish();
   }
 
-  /** The others leave as well: nothing is gained by waiting. */
+  /** Stops waiting, because the other nodes are leaving too. */
   onRefused(): void {
     this.finish();
   }

@@ -1,18 +1,18 @@
 /**
- * What each place costs this node, for whoever spreads places over nodes (cluster/placement/move-plan.ts): the memory that it takes, and its share of the
- * node's processor time, by the requests that were answered there.
+ * Measures the cost of each shard position on this node for the placement planner (cluster/placement/move-plan.ts): its
+ * memory, and its share of the node's CPU time, apportioned by the requests served.
  */
 import type { PositionLoad } from '../../cluster/leases/heartbeat.js';
 
 const SAMPLE_MS = 1_000;
-/** What was busy for less than that should not have places moved. */
+/** The averaging window. Load that lasts less than this should not cause shard moves. */
 const AVERAGE_MS = 600_000;
 
-/** A group that this node has a place in. */
+/** The measurements of a group in which this node has a shard position. */
 export interface MeteredPosition {
   readonly group: number;
   readonly bytes: number;
-  /** Answered there so far; begins anew with every time of leading. */
+  /** The requests served there so far. The count restarts each time this node becomes primary. */
   readonly requests: number;
 }
 
@@ -29,7 +29,7 @@ export class LoadMeter {
   private processorBefore = 0;
   private latest: readonly PositionLoad[] = [];
 
-  /** @param processorMs that this process has taken so far */
+  /** @param processorMs Returns the CPU time that this process has used so far. */
   constructor(processorMs: () => number) {
     this.processorMs = processorMs;
   }
@@ -38,7 +38,7 @@ export class LoadMeter {
     return this.latest;
   }
 
-  /** To be called often; looks at the places now and then. */
+  /** Samples the shard positions periodically. Call it often. */
   look(nowMs: number, places: () => readonly MeteredPosition[]): void {
     const passedMs = nowMs - this.sampledAtMs;
     if (passedMs < SAMPLE_MS) return;

@@ -1,6 +1,7 @@
 /**
- * One group that this node has a part in: its replica, a service for every partition that it leads, and its recovery. Feeds the
- * pure core, and is its port. LocalGroups opens and closes it; requests and messages come here directly.
+ * One group that this node participates in: its replica, a service for each partition of which it is primary, and its
+ * recovery actor. It feeds the pure core and implements the core's port. LocalGroups opens and closes it; requests and
+ * messages come to it directly.
  */
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
@@ -30,25 +31,25 @@ export class LocalGroup implements GroupPort {
   readonly replica: Replica;
   readonly recovery: Recovery;
   readonly handOver: HandOver;
-  /** By position, of the partitions that this node leads. Only read by others. */
+  /** The services of the partitions of which this node is primary, by position. Read-only for other classes. */
   readonly services: (PartitionService | undefined)[] = [];
-  /** It will step in this turn. GroupSteps' own. */
+  /** Whether the group will step in this event-loop iteration. Owned by GroupSteps. */
   isDue = false;
-  /** While ticks have nothing to do here: what it has to report then. */
+  /** The cached report, set while ticks have no work in this group. */
   private restingReport: ReturnType<Replica['report']> | undefined;
   private readonly confirmation: ReadConfirmation | undefined;
   private readonly deps: GroupDeps;
-  /** By position, of what has ever been led here. */
+  /** The near-cache holds of every partition for which this node has ever been primary, by position. */
   private readonly holds = new Map<number, NearHolds>();
-  /** The core is sending: what it says meanwhile is seen to in this very step. */
+  /** Set while the core is sending. Events that it emits meanwhile are handled in the same step. */
   private isFlushing = false;
   // What the core has said, for the next step.
   private hasOtherRoles = false;
   private committed: number[] = [];
   private readonly needed: (readonly [position: number, number: number])[] = [];
-  /** What waits here may have waited for the disk. */
+  /** Set after disk progress, which may unblock requests that wait here. */
   private hasDiskNews = false;
-  /** Since when the map lists departed members; undefined while it lists none. */
+  /** The time since which the map has listed former members, or undefined while it lists none. */
   private departedSinceMs: number | undefined;
 
   constructor(group: Group, newReplica: (port: GroupPort) => Replica, deps: GroupDeps) {
@@ -74,7 +75,10 @@ export class LocalGroup implements GroupPort {
     if (message.type !== 'append' || steps.deps.reclaim.isInProgress) steps.later(this);
   }
 
-  /** Lets the core send, and sees to what it has said since the last step. Whether services have come or gone. */
+  /**
+   * Lets the core send its messages, and handles its output since the last step. Returns whether services were created
+   * or removed.
+   */
   step(nowMs: number): boolean {
     this.restingReport = undefined;
     this.isFlushing = true;
@@ -134,12 +138,12 @@ export class LocalGroup implements GroupPort {
     return this.restingReport !== undefined && !this.isDue;
   }
 
-  /** After a step. */
+  /** Marks the group as idle if it has nothing to do. Call it after a step. */
   maybeRest(nowMs: number): void {
     if (!this.handOver.isAskedFor && this.replica.isAtRest) this.restingReport = this.replica.report(nowMs);
   }
 
-  /** Of the partitions that this node leads. */
+  /** Yields the services of the partitions of which this node is primary. */
   *led(): IterableIterator<PartitionService> {
     for (const service of this.services) if (service !== undefined) yield service;
   }
@@ -179,7 +183,10 @@ export class LocalGroup implements GroupPort {
     if (epoch === this.replica.epoch) for (const holds of this.holds.values()) holds.recallAll();
   }
 
-  /** That it has let go is said when no near cache answers for it any more: the next primary waits for no lease then (I30 e). */
+  /**
+   * Returns the group's part of the heartbeat. A release is reported only once no near cache can serve the group's
+   * keys, because the next primary then waits for no lease (I30 e).
+   */
   report(nowMs: number): ReturnType<Replica['report']> {
     if (this.restingReport !== undefined && !this.isDue) return this.restingReport;
     const report = this.replica.report(nowMs);
@@ -197,20 +204,20 @@ export class LocalGroup implements GroupPort {
     }
   }
 
-  /** The journal has more of the group, or an image of it has been cut. */
+  /** Called when the journal has flushed more of the group, or an image of it has been taken. */
   onDiskProgress(): void {
     this.replica.onFlushed();
     this.hasDiskNews = true;
   }
 
-  /** Counts segments that parity shards have as well among those that may give way. */
+  /** Marks the raw segments that are also folded into parity shards as evictable. */
   adoptFolded(): void {
     this.services.forEach((service, position) => {
       if (service !== undefined) this.recovery.adoptFolded(position);
     });
   }
 
-  /** Of which this node, at a data position, should have the bytes and has not. */
+  /** Yields the stripes whose segment this node, as a data holder, should have but lacks. */
   *missingStripes(): IterableIterator<number> {
     if (this.replica.parity !== undefined || this.deps.spec.m === 0) return;
     for (let position = 0; position < this.deps.spec.k; position++) {
@@ -304,14 +311,17 @@ export class LocalGroup implements GroupPort {
     return holds;
   }
 
-  /** A segment here was not what was sealed, and has been dropped. Whoever needs it has it rebuilt, and the scrub if nobody does. */
+  /**
+   * Called when a local segment differs from what was sealed and has been dropped. It is rebuilt on demand, or else by
+   * the scrubber.
+   */
   private onDamaged(position: number, stripe: number): void {
     const { logger, scheduler } = this.deps;
     logger.warn({ group: this.id, position, stripe }, 'a segment is corrupt');
     scheduler.nextIteration(() => this.deps.suspect(this.id, stripe));
   }
 
-  /** At once: a degraded read elsewhere never waits for what is applied here. */
+  /** Replies immediately, so that a degraded read on another node never waits for entries to be applied here. */
   private serveShards(from: GroupMember, { requestId, stripe }: ShardRequest): void {
     const { id: group, replica } = this;
     this.deps.links.send(from.nodeId, {
@@ -324,7 +334,10 @@ export class LocalGroup implements GroupPort {
   }
 }
 
-/** A class, since every read looks at it: object literals with an accessor of their own are slow to look into. */
+/**
+ * A group's lease. It is a class because every read checks it, and object literals with their own accessors are slow to
+ * access.
+ */
 class GroupLease {
   private readonly leases: GroupDeps['lease'];
   private readonly group: number;

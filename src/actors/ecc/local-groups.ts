@@ -1,6 +1,6 @@
 /**
- * The groups that this node has a part in (local-group.ts): opens and closes them with the map, and looks after what is for all of them together: ticks,
- * memory, scrubbing, transfers. No request comes by here.
+ * Manages the groups that this node participates in (local-group.ts). It opens and closes them as the map changes, and
+ * handles their shared concerns: ticks, memory, scrubbing and transfers. It is not on the request path.
  */
 import {
   EMPTY_MAP,
@@ -29,18 +29,18 @@ import { Slices } from '../runtime/slices.js';
 import { ShardBuffers } from '../recovery/shard-buffers.js';
 import { MemoryReclaim } from './memory-reclaim.js';
 
-/** Looking for raw segments that could give way goes through all of them. */
+/** The maintenance rounds between searches for evictable raw segments, each of which scans all segments. */
 const UPKEEPS_PER_ADOPTION = 20;
 
 export interface LocalGroupsDeps extends NodeDeps {
-  /** Another core, for tests. */
+  /** Substitutes another core, for tests. */
   readonly newReplica?: typeof newGroupReplica;
   readonly restoredImages: RestoredImages;
-  /** Undefined: nothing is written while the node runs. */
+  /** Undefined if nothing is written to disk while the node runs. */
   readonly checkpoints: Pick<Checkpoints, 'of' | 'close' | 'tryAdopt'> | undefined;
-  /** Between two scrubs of everything that is here; 0: none by itself. */
+  /** The interval between full scrubs of this node's data. 0 disables automatic scrubs. */
   readonly scrubIntervalMs: number;
-  /** A partition has, or has lost, its service here. */
+  /** Called when a partition's service has been created or removed on this node. */
   onRoles(): void;
   /** See GroupStepsDeps. */
   onReportDue(): void;
@@ -48,9 +48,9 @@ export interface LocalGroupsDeps extends NodeDeps {
 
 export class LocalGroups {
   private readonly deps: LocalGroupsDeps;
-  /** By id. Only read by others. */
+  /** The groups by id. Read-only for other classes. */
   readonly groups = new Map<number, LocalGroup>();
-  /** Of the partitions that this node leads. */
+  /** The services of the partitions for which this node is primary. */
   private services: readonly PartitionService[] = [];
   private readonly watch = new TransferWatch();
   private map: ClusterMap = EMPTY_MAP;
@@ -60,9 +60,9 @@ export class LocalGroups {
   private readonly reclaim: MemoryReclaim;
   private readonly groupParts: GroupDeps;
   private readonly slices: Slices;
-  /** Those whose upkeep has a place among the slices. */
+  /** The services whose maintenance is queued for a time slice. */
   private readonly keptUp = new Set<PartitionService>();
-  /** Segments that were damaged on the disk may still be missing. */
+  /** Whether segments that were corrupt on disk may still be missing. */
   private lacksInherited = false;
   private stopped = false;
 
@@ -99,12 +99,12 @@ export class LocalGroups {
     metrics.gauge('owedSegments', {}, () => this.owedSegments);
   }
 
-  /** Partitions that this node leads. */
+  /** The number of partitions of which this node is primary. */
   get led(): number {
     return this.services.length;
   }
 
-  /** Whether a request waits for something else than its commit. */
+  /** Whether any request is waiting for something other than its commit. */
   get isWaiting(): boolean {
     return this.services.some(({ isWaiting }) => isWaiting);
   }
@@ -119,22 +119,22 @@ export class LocalGroups {
     for (const { replica } of this.groups.values()) yield replica;
   }
 
-  /** Each has its part of the heartbeats. */
+  /** The groups, each of which contributes to the heartbeats. */
   get reporting(): Iterable<Pick<Replica, 'report'>> {
     return this.groups.values();
   }
 
-  /** What each place costs. */
+  /** The cost of each shard position. */
   get loads(): readonly MeteredPosition[] {
     return [...this.groups.values()].map(({ load }) => load);
   }
 
-  /** No value that this node leads is packed with a dictionary of a lower number (I21). */
+  /** No value of which this node is primary is compressed with a dictionary numbered lower than this (I21). */
   get packedFrom(): number {
     return Math.min(Number.MAX_SAFE_INTEGER, ...this.services.map(({ upkeep }) => upkeep.packedFrom));
   }
 
-  /** That this node may read. */
+  /** The stores that this node may read. */
   get stores(): readonly SegmentStore[] {
     return this.services.flatMap(({ primary }) => (primary.serving ? primary.store : []));
   }
@@ -143,19 +143,19 @@ export class LocalGroups {
     return this.watch.reports;
   }
 
-  /** Groups of which this node leads something that cannot be decoded, though no member is gone. */
+  /** The groups in which this node is primary of data that cannot be decoded, although no member is missing. */
   get damaged(): readonly GroupEpoch[] {
     return [...this.groups].flatMap(([group, { recovery, replica }]) =>
       recovery.isDamaged ? [{ group, epoch: replica.epoch }] : [],
     );
   }
 
-  /** Memory of segments that are kept for groups that this node is out of. */
+  /** The memory of segments retained for groups that this node has left. */
   get candidateBytes(): number {
     return [...this.replicas()].reduce((sum, replica) => sum + replica.candidateBytes, 0);
   }
 
-  /** Memory is short. */
+  /** Frees retained memory when memory is short. */
   giveBackKept(): void {
     for (const replica of this.replicas()) replica.giveBackKept();
   }
@@ -195,14 +195,17 @@ export class LocalGroups {
     this.closeLeft();
   }
 
-  /** Without the list of former members (I36), the group falls back to cutting a regular image as earlier releases do. */
+  /**
+   * Without the list of former members (I36), the group falls back to writing a regular image, as earlier releases do.
+   */
   private mustReplaceAdopted({ hasAdopted }: KeptGroup): boolean {
     return hasAdopted && this.groupParts.clusterVersion() < FORMER_MEMBERS_CLUSTER_VERSION;
   }
 
   /**
-   * Of groups in which this node has no place any more nothing is left when its roles are laid down. It may get another place there: a node
-   * that was taken out and added again reads of its old one in the Raft log, and is a spare then.
+   * Closes the groups in which this node no longer has a shard position; nothing remains of them once its roles are
+   * released. The node may get another position there: a node that was removed and added again replays its old position
+   * from the Raft log and is then a spare.
    */
   private closeLeft(): void {
     for (const id of this.groups.keys()) {
@@ -211,7 +214,10 @@ export class LocalGroups {
     }
   }
 
-  /** A snapshot may skip the maps between two places of this node: its replica lays down the old one as if it had seen one of them. */
+  /**
+   * A snapshot may skip the maps between two shard positions of this node. The replica then releases the old position
+   * as if it had seen one of those maps.
+   */
   private leaveOldPlace(group: Group): void {
     const { nodeId } = this.deps.spec.self;
     const { id } = group;
@@ -256,7 +262,7 @@ export class LocalGroups {
     this.pumpLater(this.groups.get(group));
   }
 
-  /** As soon as what has been accepted there is committed and answered. */
+  /** Hands the group over as soon as its accepted requests are committed and answered. */
   handOver(group: number, epoch: number): void {
     this.groups.get(group)?.handOver.begin(epoch, this.deps.scheduler.nowMs());
     this.pumpLater(this.groups.get(group));
@@ -277,7 +283,7 @@ export class LocalGroups {
     this.pumpAllLater();
   }
 
-  /** Every few milliseconds: what waits for time or for the lease goes on. */
+  /** Advances work that waits for time or for the lease. Called every few milliseconds. */
   tick(): void {
     const awake = [...this.groups.values()].filter(({ isAtRest }) => !isAtRest);
     this.steps.now(awake);
@@ -305,7 +311,10 @@ export class LocalGroups {
     if (this.lacksInherited) this.repairRestored();
   }
 
-  /** The scrubber takes only so many at a time, and can do nothing before the others are back. */
+  /**
+   * Reports missing stripes to the scrubber again, because it accepts only a limited number at a time and cannot repair
+   * them until the other nodes are back.
+   */
   private repairRestored(): void {
     this.lacksInherited = false;
     for (const group of this.groups.values()) {
@@ -316,7 +325,9 @@ export class LocalGroups {
     }
   }
 
-  /** What is over is removed as fast as it may, and all else at each upkeep. */
+  /**
+   * Schedules maintenance. Expired keys are removed as fast as allowed; all other work runs once per maintenance tick.
+   */
   private keepUp(service: PartitionService): void {
     if (this.keptUp.has(service)) return;
     this.keptUp.add(service);
@@ -332,7 +343,7 @@ export class LocalGroups {
     for (const { recovery } of this.groups.values()) recovery.stop();
   }
 
-  /** After `stop`. Places of which nothing is here are left out. */
+  /** Returns the groups' images, omitting shard positions of which nothing is held. Call it after `stop`. */
   exportImages(mapIndex: number): readonly GroupImage[] {
     const { clusterId, self } = this.deps.spec;
     const images = [...this.replicas()].map((replica) => ({

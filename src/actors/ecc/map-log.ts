@@ -1,6 +1,7 @@
 /**
- * How far the map has been applied on this side, and snapshots of it. The map itself is part of what the control side writes about
- * a snapshot, so the file has nothing to say; it is there because every snapshot of a log has one.
+ * Tracks how far the main thread has applied the map, and takes snapshots of it. The map itself is in the snapshot
+ * description that the control side writes, so the file carries no data. It exists only because every log snapshot has
+ * a file.
  */
 import { assert } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
@@ -14,7 +15,7 @@ const CONTENT = new TextEncoder().encode('dcache ecc mode: the cluster map is in
 export interface MapLogDeps {
   readonly files: SnapshotFiles;
   readonly logger: Logger;
-  /** To the control side: the cut is durable, or could not be written. */
+  /** Tells the control side that the snapshot is durable, or could not be written. */
   onSnapshotWritten(written: WrittenSnapshot | undefined): void;
 }
 
@@ -25,7 +26,7 @@ interface LogPosition {
 
 export class MapLog {
   private readonly deps: MapLogDeps;
-  /** What the log has told; the map at this place comes next. */
+  /** The last position that the log has reported. The map for this position arrives next. */
   private told: LogPosition = { index: 0, term: 0 };
   private applied: LogPosition = { index: 0, term: 0 };
   private stopped = false;
@@ -57,7 +58,7 @@ export class MapLog {
     this.stopped = true;
   }
 
-  /** Never rejects. */
+  /** Takes a snapshot. Never rejects. */
   cut(): Promise<void> {
     const { files, logger } = this.deps;
     return writeSnapshot({

@@ -1,27 +1,30 @@
 /**
- * Makes memory free at a node that has too little, in the partitions that it leads: there cleaning and eviction free raw segments of
- * this very node, where elsewhere they might free nothing here (docs/internals/storage.md). In small steps, as what they set off is
- * applied by the other members; when no partition has anything to gain, the node is full and tells so.
+ * Reclaims memory on a node that is short of it. It works in the partitions of which the node is primary, because
+ * cleaning and eviction there free this node's own raw segments, whereas elsewhere they might free nothing here
+ * (docs/internals/storage.md). It proceeds in small steps, as the other members apply the resulting entries. When no
+ * partition has anything to gain, the node reports that it is full.
  *
- * With `lru`, values end only in the partitions that have the coldest ones of the node. If each gave as much, those that have little would lose
- * what was just read, and parity, which is as long as the longest partition of a group, would take the memory that they leave.
+ * With `lru`, only the partitions with the node's coldest values evict. If all evicted equally, small partitions would
+ * lose recently read values, and the memory that they free would go to parity, which is as long as the longest
+ * partition of a group.
  *
- * A node that has enough makes room for members that are full: parity of one group may fill a node that leads nothing, while the primaries
- * could go on for long. If those whom a full node calls on get nothing free for a while, it tells everybody.
+ * A node with enough memory also reclaims for members that are full: one group's parity may fill a node that is primary
+ * of nothing, while the primaries still have plenty of memory. If the nodes that a full node asks for help free nothing
+ * for a while, it notifies all nodes.
  */
 import type { NodeMemory } from '../../replication/node-memory.js';
 import { AFTER_ALL_OTHERS } from '../../store/reclaim/lasting-segments.js';
 import type { PartitionMaintenance } from './partition/partition-maintenance.js';
 import type { LedPartition } from './replica.js';
 
-/** Partitions that one call works on, at most: a bound of the pause. */
+/** The maximum number of partitions that one call works on, which bounds the pause. */
 const MAX_STEPS = 6;
-/** A full node waits so long for those that it calls on, from the last time that parity came free. */
+/** How long a full node waits for the nodes that it has asked for help, counted from when parity was last freed. */
 const PATIENCE_MS = 500;
-/** Of what is written: so much may be dead and is not worth the moves (store/reclaim/reclaim.ts). */
+/** The fraction of written bytes that may be dead without being worth cleaning (store/reclaim/reclaim.ts). */
 const USUAL_DEAD_SHARE = 1 / 8;
 
-/** What is seen here of a PartitionService. */
+/** The part of PartitionService that this module uses. */
 interface LedService {
   readonly primary: LedPartition;
   readonly upkeep: Pick<PartitionMaintenance, 'relieve' | 'relieveMembers'>;
@@ -31,10 +34,10 @@ export class MemoryReclaim {
   private readonly memory: NodeMemory;
   private readonly services: () => Iterable<LedService>;
   private readonly nowMs: () => number;
-  /** Partitions take turns. */
+  /** The round-robin position among the partitions. */
   private turn = 0;
   private helping = false;
-  /** Of a node that is full: parity that it holds, since when it has not got less. */
+  /** While the node is full, the parity bytes that it holds and the time since which they have not decreased. */
   private parity: { readonly bytes: number; readonly sinceMs: number } | undefined;
 
   constructor(memory: NodeMemory, services: () => Iterable<LedService>, nowMs: () => number) {
@@ -43,12 +46,12 @@ export class MemoryReclaim {
     this.nowMs = nowMs;
   }
 
-  /** Whether there is something to do with everything that is committed: this node is short, or makes room for others. */
+  /** Whether each commit should trigger a step, because this node is short of memory or is reclaiming for others. */
   get isInProgress(): boolean {
     return this.helping || this.memory.isShort;
   }
 
-  /** To be called often: every few milliseconds, and when something is committed. */
+  /** Does one step of reclamation. Call it every few milliseconds and after commits. */
   step(): void {
     const { memory } = this;
     if (!memory.isShort) {
@@ -99,7 +102,9 @@ export class MemoryReclaim {
   }
 }
 
-/** What cleaning makes free without moving much: a large value leaves so much at once that no others have to end. */
+/**
+ * Returns the bytes that cleaning can free cheaply. One large value can free so much that no others need to be evicted.
+ */
 function deadBytesOf(services: readonly LedService[]): number {
   return services.reduce((sum, { primary }) => {
     const { writtenBytes, liveBytes } = primary.store.partition.table;

@@ -1,9 +1,12 @@
-/** Where the memory of a node is (data-plane.ts, ECC_BYTES), and how it stands under its cap. Exact: segments and shards are of one pool. */
+/**
+ * Reports a node's memory use by category (data-plane.ts, ECC_BYTES) and against its memory limit. The figures are
+ * exact, because segments and shards come from one pool.
+ */
 import type { Replica } from './replica.js';
 import type { NodeMemory } from '../../replication/node-memory.js';
 import type { DataStats, EccBytes, EccMemory } from '../data/data-plane.js';
 
-/** @param k data positions of a group */
+/** @param k The number of data positions in a group. */
 export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemory | undefined): DataStats {
   const bytesFor = { live: 0, dead: 0, index: 0, parity: 0, tail: 0, other: 0 };
   let keys = 0;
@@ -32,7 +35,7 @@ export function statsOf(replicas: Iterable<Replica>, k: number, memory: NodeMemo
   return { keys, bytes, bytesFor: told };
 }
 
-/** @param memory undefined while there are no groups */
+/** @param memory Undefined while there are no groups. */
 export function freeBytesOf(memory: NodeMemory | undefined, capBytes: number): number {
   return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(memory?.freeBytes ?? capBytes));
 }

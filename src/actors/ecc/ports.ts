@@ -1,4 +1,7 @@
-/** What the data side of ecc mode needs of the world. Adapters implement these on sockets and threads; the simulator on virtual time. */
+/**
+ * Defines the I/O interfaces of the data side in ecc mode. Adapters implement them with sockets and threads, and the
+ * simulator implements them on virtual time.
+ */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -28,116 +31,131 @@ import type { newGroupReplica } from './replica.js';
 
 export interface DataPeer {
   readonly nodeId: NodeId;
-  /** host:port */
+  /** The address of the peer's data port, as host:port. */
   readonly dataAddress: string;
 }
 
 /**
- * One connection a pair and direction: what this node hears comes over connections that it makes, what it says goes over those that
- * others make. Messages of one connection arrive in order and once; when it breaks, those under way are lost.
+ * The data links, with one connection per node pair and direction. This node receives on the connections that it opens,
+ * and sends on those that its peers open. A connection delivers messages in order and once. If it breaks, the messages
+ * in flight are lost.
  */
 export interface DataLinks {
-  /** Whom to hear; others are dropped, and not spoken to any more. */
+  /** Sets the peers to receive from. All others are disconnected and are no longer sent to. */
   setPeers(peers: readonly DataPeer[]): void;
   /**
-   * Sends with everything else of this turn. Dropped without a connection. Bytes in `message` must not change any more, but for two cases: those of a bulk
-   * message are borrowed until this returns, and entries until the link lets the node's buffer pool resume.
+   * Sends the message with all others of this event-loop iteration, or drops it if there is no connection. The bytes in
+   * `message` must never change afterwards, with two exceptions: those of a bulk message are borrowed until this call
+   * returns, and entries are borrowed until the link lets the node's buffer pool resume.
    */
   send(to: NodeId, message: DataMessage): void;
-  /** Bytes handed over for `to` that its socket has not taken yet. */
+  /** Returns the bytes queued for `to` that its socket has not accepted yet. */
   backlogBytes(to: NodeId): number;
-  /** The process life that hears what is sent to `nodeId`; undefined while there is none. */
+  /** Returns the incarnation that receives the messages sent to `nodeId`, or undefined if none is connected. */
   connectedTo(nodeId: NodeId): Incarnation | undefined;
   close(): Promise<void>;
 }
 
 export interface DataLinkHandler {
   /**
-   * Messages that arrived together, in order, from the process life that the handshake has proven. Their bytes are borrowed until this
-   * returns, unless `isKept` says otherwise.
+   * Handles messages that arrived together, in order, from the incarnation verified by the handshake. Their bytes are
+   * borrowed until this call returns, unless `isKept` says otherwise.
    */
   onMessages(from: GroupMember, messages: readonly DataMessage[]): void;
-  /** `peer` hears this node over a new connection; all that was sent over an earlier one may be lost. */
+  /**
+   * Called when `peer` starts receiving from this node on a new connection. Anything sent on an earlier connection may
+   * be lost.
+   */
   onConnected(peer: GroupMember): void;
   onDisconnected(peer: GroupMember): void;
-  /** This node hears `peer` over a new connection, or has lost one: what `peer` was sending over the one before may be lost. */
+  /**
+   * Called when the connection on which this node receives from `peer` is replaced or lost. Anything that `peer` was
+   * sending on the previous one may be lost.
+   */
   onIncoming(peer: GroupMember): void;
 }
 
 export interface SegmentRebuilder {
   /**
-   * Gives the bytes of sealed segments of a partition back to its store; they are there in the turn in which it resolves. Segments
-   * that are there or gone by then are none to it. Rejects with a DcacheError when they could not be rebuilt in reasonable time.
-   * @param priority urgent if left out.
+   * Restores the bytes of a partition's sealed segments to its store. They are present in the event-loop iteration in
+   * which the promise resolves. Segments that are already present, or gone by then, are skipped. Rejects with a
+   * DcacheError if they cannot be rebuilt in reasonable time.
+   * @param priority Defaults to urgent.
    */
   rebuild(position: number, numbers: readonly number[], priority?: RebuildPriority): Promise<void>;
 }
 
-/** The code of a cluster: the codec in this thread, and whatever runs its larger jobs. */
+/** A cluster's erasure code: the codec on this thread, and the pool that runs its larger jobs. */
 export interface Coding {
   readonly codec: ErasureCodec;
   readonly pool: RebuildPool;
 }
 
-/** What it tells the control thread, and the node. */
+/** The shard store's outputs to the control thread and the node. */
 export interface ShardStoreEvents {
-  /** `onTaken` is called when it has been handled. */
+  /** Submits requests to the control thread. `onTaken` is called once it has handled them. */
   submit(requests: ControlRequests, onTaken: () => void): void;
-  /** What the next heartbeats say. */
+  /** Sets the content of the next heartbeats. */
   report(report: DataReport): void;
-  /** The cut is durable, or could not be written. */
+  /** Reports that the snapshot is durable, or could not be written. */
   onSnapshotWritten(written: WrittenSnapshot | undefined): void;
-  /** The state cannot be what it should be: the node must not go on. */
+  /** Reports an inconsistent state, after which the node must stop. */
   onFailure(error: unknown): void;
 }
 
 export interface ShardStoreDeps extends ShardStoreEvents {
   readonly self: GroupMember;
   readonly scheduler: Scheduler;
-  /** Wall clock, ms since 1970: what decides on expiry. */
+  /** Returns the wall-clock time in ms since 1970, which decides expiry. */
   readonly wallMs: () => number;
   readonly forwarder: Forwarder;
-  /** The lease, as the control thread publishes it; on the scheduler's clock. */
+  /** Reads the lease that the control thread publishes. Its times are on the scheduler's clock. */
   readonly readGrant: () => PublishedGrant;
-  /** Processor time that this process has taken so far. */
+  /** Returns the CPU time that this process has used so far. */
   readonly processorMs: () => number;
-  /** Undefined: values are stored as they are. */
+  /** If undefined, values are stored uncompressed. */
   readonly compression?: CompressionOptions | undefined;
-  /** Undefined: scripts are refused. */
+  /** If undefined, scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
-  /** As the leases reckon with it; the default if left out. */
+  /** The clock drift that leases allow for. If omitted, the default applies. */
   readonly driftPercent?: number;
-  /** Who wants to hear of keys; undefined: nobody ever does. */
+  /** The table of key watchers, or undefined if there never are any. */
   readonly watch?: KeyWatch | undefined;
   readonly files: SnapshotFiles;
-  /** What earlier lives have left on the disk; left out: nothing. */
+  /** The images that earlier incarnations left on disk. Defaults to none. */
   readonly restoredImages?: RestoredImages;
-  /** For log entries. The data links must use the same pool. By default nothing is recycled. */
+  /** The pool for log entries. The data links must use the same pool. By default nothing is recycled. */
   readonly buffers?: BufferPool;
-  /** Left out: nothing is written while the node runs. */
+  /** If omitted, nothing is written to disk while the node runs. */
   readonly disk?: DiskDeps;
-  /** Most that this node sends to learners, bytes a second; Infinity: as fast as links take it. */
+  /**
+   * The maximum rate at which this node sends to learners, in bytes per second. Infinity means as fast as the links
+   * allow.
+   */
   readonly recoveryRate: number;
-  /** For this node: everything that the data side holds. */
+  /** This node's memory rules, which cover everything that the data side holds. */
   readonly memoryRules: MemoryRules;
-  /** The node's existing share of the cluster does not fit. Returns whether `memoryRules.maxBytes` has been raised. */
+  /**
+   * Called when the node's existing share of the cluster does not fit. Returns whether `memoryRules.maxBytes` has been
+   * raised.
+   */
   readonly tryRaiseCap?: (neededBytes: number, isRefilling: boolean) => boolean;
-  /** That it was started with. */
+  /** The erasure code that the node was started with. */
   readonly code: Code;
-  /** How large values are cut; by LIMITS if left out. */
+  /** How large values are split. Defaults to the values in LIMITS. */
   readonly pieceSizes?: PieceSizes;
-  /** Between two scrubs of everything that is here; 0: none by itself. */
+  /** The interval between full scrubs of this node's data. 0 disables automatic scrubs. */
   readonly scrubIntervalMs: number;
-  /** Segments of a holder that has been away for so long are rebuilt before they are asked for; 0: never. */
+  /** After a holder has been down this long, its segments are rebuilt proactively. 0 means never. */
   readonly rebuildDelayMs: number;
-  /** Reads are confirmed by the other members of the partition; left out: the lease is enough. */
+  /** Whether reads are confirmed by the other members of the partition. By default the lease suffices. */
   readonly confirmsReads?: boolean;
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Called once, when the groups are known. */
   openCoding(k: number, m: number): Coding;
-  /** Sizes of segments, for tests. */
+  /** Overrides the segment sizes, for tests. */
   readonly layout?: SegmentLayout;
-  /** Another protocol core, for tests. */
+  /** Substitutes another protocol core, for tests. */
   readonly newReplica?: typeof newGroupReplica;
 }

@@ -1,13 +1,15 @@
 /**
- * Asks the other members of a group whether this node still leads there, for reads that rest on more than a clock. The clock of a
- * machine that was paused as a whole stands still with it: its lease looks good when it has long run out, and others lead.
+ * Asks the other members of a group whether this node is still primary, for reads that must not depend on a clock
+ * alone. When an entire machine is paused, its clock stops too, so its lease looks valid long after it has expired and
+ * another node has taken over.
  *
- * **I13** A read is answered when every other member has said, asked after the value was taken, that it knows no later epoch than the one
- * in which this node leads. Another primary serves only after all members of a later epoch have promised it, and one of them at least
- * was a member of this one; so none had served when the value was taken.
+ * **I13** A read is answered once every other member, asked after the value was read, has replied that it knows no
+ * epoch later than the one in which this node is primary. Another primary serves only after all members of a later
+ * epoch have promised that epoch, and at least one of them was a member of this one. No other primary had therefore
+ * served when the value was read.
  *
- * The question is that for the shards of a stripe that there is not, which every release answers with its epoch. One question a turn for all
- * reads of that turn. What gets no answer is asked again, and comes to nothing with the next change of the group.
+ * The query is a shard request for a nonexistent stripe, which every release answers with its epoch. All reads of one
+ * event-loop iteration share one query. An unanswered query is repeated, and fails with the next change of the group.
  */
 import type { NodeId } from '../../base/ids.js';
 import { sameMember, type Group, type GroupMember } from '../../cluster/map/cluster-map.js';
@@ -21,21 +23,21 @@ export interface ReadConfirmationDeps {
   send(to: NodeId, message: DataMessage): void;
 }
 
-/** Told whether the read may be answered; if not, it is to be decided anew. */
+/** Receives whether the read may be answered. If not, it must be executed again. */
 type OnKnown = (isConfirmed: boolean) => void;
 
 interface Round {
   readonly askedAtMs: number;
   readonly reads: readonly OnKnown[];
-  /** Who has not answered yet. */
+  /** The members that have not replied yet. */
   missing: readonly GroupMember[];
 }
 
-/** Numbers of stripes are far below. */
+/** A number far above that of any real stripe. */
 const NO_STRIPE = 2 ** 31 - 1;
-/** Those of other questions count up from 1. */
+/** The first id of a confirmation request. The ids of other requests count up from 1. */
 const FIRST_REQUEST_ID = 2 ** 40;
-/** An answer takes a millisecond; a connection that broke takes it along. */
+/** The retry interval. A reply takes about a millisecond, but is lost if the connection breaks. */
 const ASK_AGAIN_MS = 50;
 
 export class ReadConfirmation {
@@ -53,7 +55,7 @@ export class ReadConfirmation {
     this.others = this.othersIn(group);
   }
 
-  /** What was asked in an earlier epoch says nothing any more. */
+  /** Takes a new map, and fails the queries of an earlier epoch. */
   onMap(group: Group): void {
     const isSame = group.epoch === this.group.epoch;
     this.group = group;
@@ -61,13 +63,13 @@ export class ReadConfirmation {
     if (!isSame) this.stop();
   }
 
-  /** To be called in the turn in which the value was taken, or later. */
+  /** Requests a confirmation. Call it in the event-loop iteration in which the value was read, or later. */
   confirm(onKnown: OnKnown): void {
     this.waiting.push(onKnown);
     if (this.waiting.length === 1) this.deps.scheduler.nextIteration(() => this.ask(this.waiting.splice(0)));
   }
 
-  /** Whether it was an answer to a question of this kind. */
+  /** Handles a shard reply, and returns whether it answered a confirmation request. */
   onReply(from: GroupMember, { requestId, epoch }: ShardReply): boolean {
     if (requestId < FIRST_REQUEST_ID) return false;
     const round = this.rounds.get(requestId);
@@ -79,7 +81,7 @@ export class ReadConfirmation {
     return true;
   }
 
-  /** Nothing of what has been asked will be confirmed. */
+  /** Fails all outstanding confirmations. */
   stop(): void {
     const reads = [...this.rounds.values()].flatMap((round) => round.reads);
     this.rounds.clear();
@@ -112,7 +114,10 @@ export class ReadConfirmation {
     });
   }
 
-  /** The members of whatever this node leads here: the holders of parity, since it leads what it holds or what nobody else does. */
+  /**
+   * Returns the other members of the partitions for which this node is primary. They are the parity holders, because a
+   * node is primary only for its own position or for one whose holder is out of sync.
+   */
   private othersIn({ holders, inSync }: Group): readonly GroupMember[] {
     const { self, k } = this.deps;
     return inSync.filter((member) => !sameMember(member, self) && holders.indexOf(member.nodeId) >= k);

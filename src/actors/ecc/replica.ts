@@ -1,4 +1,7 @@
-/** The protocol core as the data side uses it: replication/group-replica.ts and replication/primary.ts, or fakes in tests. */
+/**
+ * The interface of the protocol core for the data side. It is implemented by replication/group-replica.ts and
+ * replication/primary.ts, and by fakes in tests.
+ */
 import { assert } from '../../base/assert.js';
 import type { ClusterId } from '../../base/ids.js';
 import { type Group, type GroupMember, shardPositionOf } from '../../cluster/map/cluster-map.js';
@@ -13,62 +16,71 @@ import type { TransferPace } from '../../replication/transfer-pace.js';
 import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
 
-/** A partition as its primary has it. */
+/** A partition as seen by its primary. */
 export interface LedPartition {
-  /** The newest state, uncommitted changes included. Changed inside `change` only, and there only while serving. */
+  /**
+   * The newest state, including uncommitted changes. It may be modified only inside `change`, and only while serving.
+   */
   readonly store: SegmentStore;
-  /** Whether requests may be decided and answered now. */
+  /** Whether requests may be executed and answered now. */
   readonly serving: boolean;
-  /** There is no other member: what is acknowledged needs the lease. */
+  /** Whether there is no other member, in which case acknowledgements need the lease. */
   readonly isAlone: boolean;
   readonly lastIndex: number;
   readonly commitIndex: number;
-  /** No power cut undoes the entries up to here, where there are journals; else the commit index. */
+  /** With journals, the index up to which entries survive a power failure. Otherwise the commit index. */
   readonly durableIndex: number;
-  /** So much is uncommitted that no writes should be taken now. */
+  /** Whether so much is uncommitted that writes must wait (backpressure). */
   readonly isFull: boolean;
   /**
-   * Lets `work` decide and change the store, and logs what it did. `index`: what the answer waits for; 0 when nothing has changed.
-   * Only while serving. @param isOneStep other members get all of it or nothing, whatever fails; for changes of at most
-   * LIMITS.maxTransactionBytes
+   * Lets `work` change the store, and logs the changes. The returned `index` is what the reply must wait for, or 0 if
+   * nothing changed. Call it only while serving.
+   * @param isOneStep Whether other members must get the change atomically, despite any failure. The change may be at
+   *   most LIMITS.maxTransactionBytes.
    */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
-  /** Ends all keys by one entry, whatever there is; what they leave is cleared away by upkeep. The answer waits for `index`. Only while serving. */
+  /**
+   * Deletes all keys with a single entry, however many there are. Maintenance removes their records later. The reply
+   * must wait for `index`. Call it only while serving.
+   */
   endAllKeys(): { readonly removed: number; readonly index: number };
-  /** Logs the store's time and clock offset, and nothing else. Only while serving. */
+  /** Logs only the store's time and clock offset. Call it only while serving. */
   logTime(): void;
-  /** The version that a new value of a key with this tag takes, larger than all that it has had. */
+  /** Returns the version for a new value of a key with this tag, which exceeds all of the key's earlier versions. */
   nextVersion(tag: number): number;
-  /** Index of the last uncommitted change of something with this tag, 0 if there is none. */
+  /** Returns the index of the last uncommitted change with this tag, or 0 if there is none. */
   uncommittedIndexOf(tag: number): number;
   readonly memory: PartitionMemory;
 }
 
-/** Memory for the writes of a partition, at all of its members (replication/primary-memory.ts). */
+/** The memory available to a partition's writes across all of its members (replication/primary-memory.ts). */
 export interface PartitionMemory {
-  /** What a change may cost now. Infinity where nobody has a cap. */
+  /** The maximum cost of a change now. Infinity if no member has a memory limit. */
   readonly allowanceBytes: number;
-  /** Of the member that is worst off. */
+  /** The highest memory pressure among the members. */
   readonly pressure: Pressure;
   /** By how much consumers may make the partition grow while other writes are refused. */
   readonly consumerReserveBytes: number;
-  /** Whether values may grow by a change that costs so much. */
+  /** Returns whether values may grow through a change of this cost. */
   hasSpaceFor(bytes: number): boolean;
-  /** What was set off to free memory is still under way. */
+  /** Whether a release of memory is still in progress. */
   readonly isReleasing: boolean;
-  /** Bytes that come free here when it is over. */
+  /** The bytes that this node will gain when the release completes. */
   readonly releasingBytes: number;
-  /** Memory that cleaning was denied for a larger segment than there is a reserve for; 0: none. */
+  /** The memory that cleaning was denied for a segment larger than the reserve, or 0. */
   readonly deniedBytes: number;
-  /** A member is full and has nothing to make room with itself: this partition has to. */
+  /** Whether a member is full and cannot free memory itself, so that this partition must. */
   readonly isCalledOn: boolean;
-  /** A member is short, and may come to that. */
+  /** Whether a member is short of memory and may soon need this partition's help. */
   readonly mayBeCalledOn: boolean;
-  /** It has, or had nothing to make room with either. */
+  /** Reports whether this partition was able to free memory for that member. */
   onHelped(hasGained: boolean): void;
-  /** Every member has told how it stands since `sinceMs`. */
+  /** Returns whether every member has reported its memory state since `sinceMs`. */
   isKnownSince(sinceMs: number): boolean;
-  /** A change that costs `bytes` waits: all members are asked how they stand. Whether any was asked now. */
+  /**
+   * Asks all members for their memory state, because a change that costs `bytes` is waiting. Returns whether a request
+   * was sent now.
+   */
   ask(bytes: number, nowMs: number): boolean;
 }
 
@@ -77,22 +89,22 @@ export interface Replica extends Omit<Pick<GroupReplica, keyof GroupReplica>, 'p
   primary(position: number): LedPartition | undefined;
 }
 
-/** What the replicas of a node have in common. */
+/** The settings and resources shared by a node's replicas. */
 export interface ReplicaSpec {
   readonly self: GroupMember;
   readonly k: number;
   readonly m: number;
   readonly clusterId: ClusterId;
-  /** Of (k, m). */
+  /** The codec for (k, m). */
   readonly codec: ErasureCodec;
   readonly memory: NodeMemory;
-  /** Knows with what values are packed. */
+  /** The packer, which knows the compression dictionaries. */
   readonly packer: ValuePacker;
-  /** Of what is sent to learners. */
+  /** The rate limiter for transfers to learners. */
   readonly pace: TransferPace;
-  /** Of one replica: what an earlier life has left of its place. */
+  /** Specific to one replica: the data that an earlier incarnation left for its shard position. */
   readonly inherited?: GroupHoldings | undefined;
-  /** Of one replica. */
+  /** Specific to one replica: its group's journal. */
   readonly journal?: GroupJournal | undefined;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The images of groups that a process has read from its disk, each until the map says what it is good for (docs/internals/replication.md, I29): to go on with
- * a life, to be spared a transfer, or for nothing. Until then the node has no replica of that group, and so answers nothing about it.
+ * Holds the group images that a process has read from disk until the map decides what each is good for
+ * (docs/internals/replication.md, I29): resuming an incarnation, avoiding a transfer, or nothing. Until then the node
+ * has no replica of that group, and so answers nothing about it.
  */
 import type { ClusterId } from '../../base/ids.js';
 import { type ClusterMap, type GroupMember, inSyncMember } from '../../cluster/map/cluster-map.js';
@@ -16,18 +17,18 @@ import type { ReadImage } from '../../replication/image-codec.js';
 import { SlabPool } from '../../store/segments/slab-pool.js';
 
 export interface RestoredImagesListener {
-  /** The cluster has no further use for the image file of that group. */
+  /** Called when the cluster has no further use for the image file of that group. */
   onSpent(group: number): void;
-  /** A copy that this node has read is not used, and no other node is known to have what it holds. */
+  /** Called when a copy that this node has read goes unused, and no other node is known to have its data. */
   onIrreplaceable(reason: string): void;
 }
 
 export class RestoredImages {
-  /** Of the node: images are read into it, and stay where they are. */
+  /** The node's memory pool. Images are read into it and then used in place. */
   readonly pool: SlabPool;
   private readonly self: GroupMember;
   private readonly listener: RestoredImagesListener | undefined;
-  /** By group. */
+  /** The images by group. */
   private readonly images = new Map<number, ReadImage>();
   /** The groups of which this node found a file that it has not resumed from, with their loss generation when it was written. */
   private readonly unused = new Map<number, { readonly mapIndex: number; lossGeneration?: number }>();
@@ -40,7 +41,7 @@ export class RestoredImages {
     this.listener = listener;
   }
 
-  /** Before the first heartbeat. */
+  /** Adds an image. Call it before the first heartbeat. */
   add(image: ReadImage): void {
     this.images.set(image.group, image);
     this.unused.set(image.group, { mapIndex: image.mapIndex });
@@ -59,7 +60,7 @@ export class RestoredImages {
     return this.images.has(group);
   }
 
-  /** That this process could go on with. */
+  /** The saved incarnations that this process could resume. */
   get lives(): readonly SavedIncarnation[] {
     return [...this.images.values()].flatMap(({ group, lives, journal, partitions }) => {
       const logs = partitions.map(({ position, appliedIndex, appliedEpoch, entries }) => {
@@ -74,8 +75,9 @@ export class RestoredImages {
   }
 
   /**
-   * Hands over, by group, those that this map decides on and that are of use.
-   * @param tryAdopt offers a shutdown image that this life resumes from to the journal, and returns whether that needs its file (I36)
+   * Hands over the usable images that this map decides on, by group.
+   * @param tryAdopt Offers the journal a shutdown image that this incarnation resumes from, and returns whether the
+   *   journal needs its file (I36).
    */
   settle(
     clusterId: ClusterId,
@@ -107,7 +109,7 @@ export class RestoredImages {
     return useful;
   }
 
-  /** A copy that this life resumed from has turned out to lack committed entries. */
+  /** Reports that a copy that this incarnation resumed from lacks committed entries. */
   onStale(reason: string): void {
     this.listener?.onIrreplaceable(reason);
   }
@@ -124,7 +126,10 @@ export class RestoredImages {
     }
   }
 
-  /** The process ends before they were decided on here. The map may have put it in all the same: they are all that it has acknowledged, too. */
+  /**
+   * Returns the images to write back when the process exits before it has seen a decision on them. The map may already
+   * have put this incarnation in sync, so it is added to them: they also contain everything that it has acknowledged.
+   */
   passOn(): readonly GroupImage[] {
     const whole = [...this.images.values()].filter(({ lives, journal }) => lives.length > 0 && journal === undefined);
     return whole.map((image) => ({ ...image, lives: [...image.lives, this.self.incarnation] }));

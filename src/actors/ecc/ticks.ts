@@ -1,21 +1,22 @@
 /**
- * When the main thread of a node looks after what waits for time: every 10 ms, and at every fifth of these ticks after what may wait longer.
- * While requests only come and go five of them are one, and fifty while there is nothing to do: to wake up is most of what an idle node costs.
+ * Schedules the main thread's timed work: a tick every 10 ms, and less urgent maintenance on every fifth tick. Wake-ups
+ * are most of an idle node's cost, so five ticks are merged into one while there is only plain request traffic, and
+ * fifty while there is nothing to do.
  */
 import { untilNext, type Scheduler } from '../runtime/scheduler.js';
 
 const TICK_MS = 10;
 const UPKEEP_TICKS = 5;
-/** Of these while nothing happens. */
+/** The number of ticks merged into one while the node is idle. */
 const RARE_TICKS = 10 * UPKEEP_TICKS;
-/** After so many ticks without anything to do they become rare. */
+/** The number of idle ticks after which ticks are merged. */
 const QUIET_TICKS = 20;
 
 export interface TicksDeps {
   readonly scheduler: Scheduler;
-  /** Nothing has to go on within a few milliseconds. */
+  /** Returns whether no work needs attention within the next few milliseconds. */
   isAtRest(): boolean;
-  /** @param lateMs after it was due: how busy the thread is */
+  /** @param lateMs How late the tick fired, which measures the load on the thread. */
   onTick(lateMs: number): void;
   onUpkeep(): void;
 }
@@ -23,11 +24,11 @@ export interface TicksDeps {
 export class Ticks {
   private readonly deps: TicksDeps;
   private cancel: () => void = () => undefined;
-  /** Since the last upkeep. */
+  /** The number of ticks since the last maintenance tick. */
   private ticks = 0;
   private ticksWithoutWork = 0;
   private ticksWithoutRequests = 0;
-  /** How many the next one stands for. */
+  /** The number of ticks coalesced into the next one. */
   private together = 1;
   private stopped = false;
 
@@ -39,13 +40,13 @@ export class Ticks {
     if (!this.stopped) this.next();
   }
 
-  /** There is something to do. */
+  /** Returns to the full tick rate because there is work to do. */
   wake(): void {
     this.ticksWithoutWork = 0;
     if (this.together > 1 && !this.stopped) this.next();
   }
 
-  /** Requests come and go, and wait for nothing but other nodes. */
+  /** Notes request traffic that waits for nothing but other nodes. */
   stir(): void {
     this.ticksWithoutRequests = 0;
     if (this.together === RARE_TICKS && !this.stopped) this.next();

@@ -1,9 +1,9 @@
 /**
- * What cannot be served because too few members of a group are up (cluster/loss/loss-plan.ts): what the leader of the map has told last, as
- * answers to requests. While a member that is missing may return that is NOT_ENOUGH_NODES, once it cannot DATA_LOSS; in a group in
- * trouble nobody takes over from anybody, so waiting inside a request is of no use.
+ * Tracks the groups that cannot serve because too few members are up (cluster/loss/loss-plan.ts), as last reported by
+ * the Raft leader, and turns that into request errors. The error is NOT_ENOUGH_NODES while a missing member may return,
+ * and DATA_LOSS once it cannot. Such a group has no failover, so letting a request wait is futile.
  *
- * The word is for an epoch: a newer one of the map makes it void.
+ * A report applies to one epoch. A newer epoch in the map voids it.
  */
 import { DcacheError } from '../../base/errors.js';
 import {
@@ -29,24 +29,24 @@ export class UnavailableGroups {
     this.reported = troubles;
   }
 
-  /** Else no question here has an answer. */
+  /** Whether any group is reported. Otherwise none of the queries here returns an error. */
   get isAnyTold(): boolean {
     return this.reported.length > 0;
   }
 
-  /** Groups that are lost, ascending. */
+  /** The lost groups, in ascending order. */
   get lostGroups(): readonly number[] {
     return this.current.filter(({ isLost }) => isLost).map(({ group }) => group);
   }
 
-  /** Of any group, one that is lost before others. */
+  /** The error of any unavailable group, preferring one that is lost. */
   get worst(): DcacheError | undefined {
     const { current } = this;
     const worst = current.find(({ isLost }) => isLost) ?? current[0];
     return worst && errorOf(worst);
   }
 
-  /** Why nobody answers for the partition: its primary is down. */
+  /** Returns the error if the partition cannot be served because its primary is down. */
   withoutPrimary({ group, position }: PartitionName): DcacheError | undefined {
     return this.ofGroup(group, (known) => {
       const primary = primaryOf(known, position);
@@ -54,12 +54,12 @@ export class UnavailableGroups {
     });
   }
 
-  /** Why nothing that is written to the partition can be committed: a member is down. */
+  /** Returns the error if writes to the partition cannot commit because a member is down. */
   withoutMember({ group, position }: PartitionName): DcacheError | undefined {
     return this.ofGroup(group, (known) => membersOf(known, this.map.k, position));
   }
 
-  /** Why a segment of the group cannot be rebuilt now. */
+  /** Returns the error if the group's segments cannot be rebuilt now. */
   withoutShards(group: number): DcacheError | undefined {
     return this.ofGroup(group, ({ inSync }) => inSync);
   }
@@ -90,7 +90,7 @@ function errorOf({ group, over, silent, isLost }: UnavailableGroup): DcacheError
   return new DcacheError('NOT_ENOUGH_NODES', `${waits}; start the missing nodes`);
 }
 
-/** "n1, n2 and n3" */
+/** Formats names as "n1, n2 and n3". */
 export function listed(names: readonly string[]): string {
   const last = names.at(-1) ?? 'nobody';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;

@@ -1,6 +1,7 @@
 /**
- * The main thread's side of a node: takes the control side's events in order to the router and the store, cuts snapshots and
- * restores them. While a snapshot is being restored, later events wait. So they do while an entry takes several turns, but for those about reads.
+ * The main-thread side of a node in raft mode. It passes the control side's events in order to the router and the
+ * store, and takes and restores snapshots. Later events wait while a snapshot is being restored. They also wait while
+ * an entry is applied over several time slices, except for events about reads.
  */
 import { InvariantViolation } from '../../base/assert.js';
 import type { Logger } from '../../base/log.js';
@@ -19,9 +20,9 @@ export interface DataSideDeps {
   readonly compression?: Pick<Compression, 'onDictionaries'>;
   readonly files: SnapshotFiles;
   readonly logger: Logger;
-  /** To the control side: the cut is durable, or could not be written. */
+  /** Tells the control side that the snapshot is durable, or could not be written. */
   onSnapshotWritten(written: WrittenSnapshot | undefined): void;
-  /** The state cannot be what it should be: the node must not go on. */
+  /** Reports an inconsistent state, after which the node must stop. */
   onFailure(error: unknown): void;
 }
 
@@ -29,7 +30,7 @@ export class DataSide {
   private readonly deps: DataSideDeps;
   private readonly waiting: ControlEvent[] = [];
   private restoring = false;
-  /** As told last: before a snapshot, those at its place in the log. */
+  /** The dictionaries last reported. Before a snapshot, they are those at the snapshot's log position. */
   private dictionaries = NO_DICTIONARIES;
   private stopped = false;
 
@@ -66,7 +67,10 @@ export class DataSide {
     }
   }
 
-  /** What the leader says of reads holds whenever it is heard. */
+  /**
+   * Continues the entry in progress. Read events are handled meanwhile, because the leader's reply to a read is valid
+   * whenever it arrives.
+   */
   private goOnWithEntry(): void {
     for (const event of this.waiting.splice(0)) {
       if (event.type === 'read-ready' || event.type === 'read-refused') this.onEvent(event);
@@ -100,7 +104,7 @@ export class DataSide {
     }
   }
 
-  /** Never rejects. */
+  /** Restores the state from a snapshot file. Never rejects. */
   private async restore(file: SnapshotFile, index: number, term: number): Promise<void> {
     const { stateMachine, files, router, logger } = this.deps;
     const { dictionaries } = this;
@@ -123,7 +127,7 @@ export class DataSide {
     this.work();
   }
 
-  /** Never rejects. */
+  /** Takes and writes a snapshot. Never rejects. */
   private async cut(): Promise<void> {
     const { stateMachine, files, logger } = this.deps;
     const snapshot = stateMachine.store.snapshot();

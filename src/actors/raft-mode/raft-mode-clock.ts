@@ -12,14 +12,17 @@ export class RaftModeClock {
     this.deps = deps;
   }
 
-  /** @param term in which this node leads and has applied all entries of earlier terms */
+  /** @param term A term in which this node is leader and has applied all entries of earlier terms. */
   ofLeader(term: number): LogTime {
     if (this.leadership?.term !== term) this.leadership = { term, clock: new LogClock(this.deps, this.store) };
     const { clock } = this.leadership;
     return { timeMs: Math.max(clock.timeMs(), this.store.timeMs), clockOffsetMs: clock.clockOffsetMs };
   }
 
-  /** An estimate, which only serves to report remaining TTLs. It keeps no state, so a wrong clock leaves no trace in it. */
+  /**
+   * Estimates the log time, only for reporting remaining TTLs. It keeps no state, so a wrong clock has no lasting
+   * effect.
+   */
   ofFollower(): number {
     return Math.max(this.deps.wallMs() + this.store.clockOffsetMs, this.store.timeMs);
   }

@@ -1,9 +1,9 @@
 /**
- * Takes every client request of this node to where it is answered: reads to the store, once the leader has confirmed how
- * far it must have got; writes into the log if this node leads, else to the node that does.
+ * Routes this node's client requests in raft mode. Reads go to the local store once the leader has confirmed the index
+ * that it must have applied. Writes go into the log if this node is leader, and otherwise to the leader.
  *
- * What arrives in one turn of the event loop goes on together: one entry for its writes, one question for its reads. Without
- * a leader, requests wait for the election if enough nodes are up, and fail at once if not.
+ * Requests that arrive in one event-loop iteration are batched: one entry for the writes, and one read-index request
+ * for the reads. Without a leader, requests wait for the election if enough nodes are up, and fail immediately if not.
  */
 import { assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
@@ -35,18 +35,21 @@ import type { StateMachine } from './state-machine.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import { WritePath, type BatchHeader, type PendingWrite, type Proposal } from './write-path.js';
 
-/** A question about reads that is open for longer is asked again. */
+/** A read-index request that is unanswered for this long is repeated. */
 const READ_RETRY_MS = 300;
-/** How often expiry and open questions are looked at. */
+/** The interval at which expiry and unanswered read-index requests are checked. */
 const HOUSEKEEPING_MS = 50;
 
-/** The control side hears so late at the latest how far this side has applied. */
+/** The maximum delay before the applied index is reported to the control side. */
 const REPORT_MS = 5;
 
-/** When the control side is held up, by a slow disk say, requests wait here, where their time can run out unexposed. */
+/**
+ * The maximum number of batches that the control side has not taken yet. If it stalls, for example on a slow disk,
+ * further requests wait here, where they can time out with the definite outcome that they were not applied.
+ */
 const MAX_UNTAKEN = 32;
 
-/** What the router is told; snapshots are the business of data-side.ts. */
+/** The events that the router handles. Snapshots are handled by data-side.ts. */
 export type RouterEvent = Exclude<
   ControlEvent,
   {
@@ -65,29 +68,32 @@ export type RouterEvent = Exclude<
 
 export interface RouterDeps extends RequestRouterDeps {
   readonly stateMachine: StateMachine;
-  /** Wall clock, ms since 1970: the leader's word for what time it is. */
+  /** Returns the wall-clock time in ms since 1970, which is authoritative while this node is leader. */
   readonly wallMs: () => number;
-  /** What this node's configuration allows the store; in force in the whole cluster while this node leads. */
+  /** The store's memory rules from this node's configuration. They apply cluster-wide while this node is leader. */
   readonly memoryRules: MemoryRules;
-  /** Values are made smaller before they are logged; else they stay as they are. */
+  /** Compresses values before they are logged. If omitted, values are logged unchanged. */
   readonly compression?: Pick<Compression, 'writes' | 'repacking' | 'onApplied'>;
-  /** Undefined: scripts are refused. */
+  /** If undefined, scripts are refused. */
   readonly scripts?: ScriptEngine | undefined;
-  /** That of the store; undefined: nobody hears of keys. */
+  /** The store's key event buffer, or undefined if keys have no watchers. */
   readonly news?: KeyEventBuffer;
-  /** How large values are cut; by LIMITS if left out. */
+  /** How large values are split. Defaults to the values in LIMITS. */
   readonly pieceSizes?: PieceSizes;
   readonly logger: Logger;
-  /** To the control side, which calls `onTaken` when it has handled them. */
+  /** Submits requests to the control side, which calls `onTaken` once it has handled them. */
   submit(requests: ControlRequests, onTaken: () => void): void;
 }
 
-/** What this leader has logged for upkeep. Until it is applied there is nothing new to decide, and a log that lags behind is not made longer. */
+/**
+ * The maintenance entry that this leader has proposed. No other is proposed until it is applied, since there is nothing
+ * new to decide and a lagging log should not grow further.
+ */
 interface MaintenanceInProgress {
   readonly ticket: number;
-  /** Of the view it was decided in: with another leader it may be lost. */
+  /** The term of the view in which it was decided. It may be lost if the leader changes. */
   readonly term: number;
-  /** Once it stands in the log. */
+  /** Set once the entry is in the log. */
   index: number | undefined;
 }
 
@@ -98,18 +104,21 @@ export class Router extends RequestRouter<RouterDeps> {
   private readonly reads: ReadPath;
   private readonly scripts: ScriptPath | undefined;
   private readonly clock: RaftModeClock;
-  /** Of the last leader that this node has heard of. */
+  /** The term of the last leader known to this node. */
   private leaderTerm = 0;
-  /** In which this process has proposed entries that may still be applied: it tells what they do to keys (I25). */
+  /**
+   * The terms in which this process proposed entries that may still be applied. It emits the key events of those
+   * entries (I25).
+   */
   private readonly ownTerms = new Set<number>();
-  /** Committed; the first of them has been begun. */
+  /** The committed entries that are not yet applied. The first is in progress. */
   private unapplied: readonly Entry[] = [];
   private reportedApplied = 0;
-  /** While a report of what has been applied is to leave by itself. */
+  /** Set while a standalone report of the applied index is scheduled. */
   private cancelReport: (() => void) | undefined;
   private upkeep: MaintenanceInProgress | undefined;
   private flushScheduled = false;
-  /** Turns' worth of work that the control side has not taken yet; at most MAX_UNTAKEN. */
+  /** The number of batches that the control side has not taken yet; at most MAX_UNTAKEN. */
   private untaken = 0;
   private stopHousekeeping: () => void = () => undefined;
 
@@ -147,7 +156,10 @@ export class Router extends RequestRouter<RouterDeps> {
     return this.deps.stateMachine.appliedIndex;
   }
 
-  /** An entry takes several turns: `goOn` has to be called until that is over, and no event but those about reads may come meanwhile. */
+  /**
+   * Whether an entry is being applied over several time slices. `goOn` must be called until it is done, and only events
+   * about reads may be delivered meanwhile.
+   */
   get isWithinEntry(): boolean {
     return this.unapplied.length > 0;
   }
@@ -156,7 +168,7 @@ export class Router extends RequestRouter<RouterDeps> {
     return this.deps.stateMachine.store.stats();
   }
 
-  /** Why this node cannot serve now; undefined when it can. */
+  /** The reason why this node cannot serve now, or undefined if it can. */
   get notServing(): string | undefined {
     if (this.draining) return 'the node is stopping';
     if (this.outOfService !== undefined) return this.outOfService;
@@ -173,7 +185,7 @@ export class Router extends RequestRouter<RouterDeps> {
     return this.view && noLeaderError(this.view, this.obstacle);
   }
 
-  /** Another node is about to lead: what waits here will go there. */
+  /** Prepares to forward the waiting requests, because another node is about to become leader. */
   prepareToForward(): void {
     const { view } = this;
     for (const { raftId, clientAddress } of view?.members ?? []) {
@@ -231,7 +243,7 @@ export class Router extends RequestRouter<RouterDeps> {
     }
   }
 
-  /** The state has been replaced by that of a snapshot. */
+  /** Called after the state has been replaced by a snapshot. */
   onRestored(): void {
     const { appliedIndex } = this.deps.stateMachine;
     this.writes.onRestored(appliedIndex);
@@ -239,7 +251,10 @@ export class Router extends RequestRouter<RouterDeps> {
     this.flushLater();
   }
 
-  /** For whoever calls `goOn`: requests and answers have their turn in between. */
+  /**
+   * Schedules a task for the next event-loop iteration, so that the caller of `goOn` lets requests and replies run in
+   * between.
+   */
   nextIteration(task: () => void): void {
     this.deps.scheduler.nextIteration(task);
   }
@@ -296,7 +311,10 @@ export class Router extends RequestRouter<RouterDeps> {
     else this.forward(pending, address);
   }
 
-  /** Other databases may have keys that stay: then a step removes some, and tells where the next one begins. Never rejects. */
+  /**
+   * Flushes in steps, for when other databases may have keys that must stay. Each step removes some keys and returns
+   * where the next one starts. Never rejects.
+   */
   private async flushInSteps(pending: PendingRequest, request: Flush): Promise<void> {
     let removed = 0;
     pending.mayHaveApplied = true;
@@ -316,7 +334,7 @@ export class Router extends RequestRouter<RouterDeps> {
     }
   }
 
-  /** What a write is answered that is a part of what `whole` asks for. */
+  /** Logs a write that is one step of the request `whole`, and returns its reply. */
   private logged(write: Flush, whole: PendingRequest): Promise<KvReply> {
     const timeoutMs = Math.max(1, whole.deadlineMs - this.deps.scheduler.nowMs());
     return answerTo((caller) => {
@@ -334,7 +352,7 @@ export class Router extends RequestRouter<RouterDeps> {
     this.routeAgain(pending);
   }
 
-  /** A leader that steps down forgets what it was asked. */
+  /** Resends pending reads to a new leader, because a leader that steps down drops its pending requests. */
   private askNewLeader({ leader, term }: ClusterView): void {
     if (leader === 0 || term === this.leaderTerm) return;
     this.leaderTerm = term;
@@ -371,7 +389,10 @@ export class Router extends RequestRouter<RouterDeps> {
     return writes.takeProposals(() => this.batchHeader(now));
   }
 
-  /** Nobody waits for it: it travels with the next requests, if they come soon. */
+  /**
+   * Reports the applied index lazily. Nothing waits for the report, so it piggybacks on the next requests if they come
+   * soon.
+   */
   private reportAppliedLater(): void {
     const { scheduler, stateMachine } = this.deps;
     if (this.cancelReport !== undefined || stateMachine.appliedIndex === this.reportedApplied) return;
@@ -391,7 +412,7 @@ export class Router extends RequestRouter<RouterDeps> {
     });
   }
 
-  /** Leadership was lost between the request and the end of its turn. */
+  /** Reroutes writes when leadership was lost between their arrival and the end of that event-loop iteration. */
   private rerouteWrites(): [] {
     const waiting = [...(this.scripts?.takeWaiting() ?? []), ...this.writes.takeQueue()];
     for (const write of waiting) if (!write.settled) this.route(write);
@@ -417,7 +438,10 @@ export class Router extends RequestRouter<RouterDeps> {
     });
   }
 
-  /** Expiry is a decision of the leader's clock that goes through the log (docs/internals/replication.md, I2), and so is the memory cap. */
+  /**
+   * Expiry is decided by the leader's clock and goes through the log (docs/internals/replication.md, I2). The memory
+   * limit goes through the log too.
+   */
   private maybeProposeUpkeep(): void {
     const repacking = this.deps.compression?.repacking;
     if (!this.leads()) return repacking?.onFollowing();
@@ -433,7 +457,10 @@ export class Router extends RequestRouter<RouterDeps> {
     this.submit({ proposals: [proposal], reads: [], applied: 0 });
   }
 
-  /** Replicas decide alike, so what this node knows alone goes into the log before anything is decided on it. */
+  /**
+   * All replicas must decide identically, so state that only this node knows is logged before any decision depends on
+   * it.
+   */
   private batchHeader({ timeMs, clockOffsetMs }: LogTime): BatchHeader {
     const { store } = this.deps.stateMachine;
     const { memoryRules } = this;
@@ -445,7 +472,7 @@ export class Router extends RequestRouter<RouterDeps> {
     };
   }
 
-  /** For all replicas, as far as every release among them knows it. */
+  /** The memory rules for all replicas, restricted to what all of their releases support. */
   private get memoryRules(): MemoryRules {
     const { maxBytes, policy } = this.deps.memoryRules;
     const version = this.view?.clusterVersion ?? 0;
@@ -457,7 +484,7 @@ export class Router extends RequestRouter<RouterDeps> {
     };
   }
 
-  /** Only for a leader that has taken over. */
+  /** Valid only on a leader that has applied an entry of its own term. */
   private leaderTime(): LogTime {
     return this.clock.ofLeader(this.deps.stateMachine.appliedTerm);
   }
@@ -471,7 +498,7 @@ export class Router extends RequestRouter<RouterDeps> {
     return this.view?.role === 'leader' && this.view.clusterId !== undefined;
   }
 
-  /** Everything has been applied here that leaders before this one have logged. */
+  /** Whether this leader has applied everything that earlier leaders logged. */
   private get hasTakenOver(): boolean {
     return this.leads() && this.view?.term === this.deps.stateMachine.appliedTerm;
   }

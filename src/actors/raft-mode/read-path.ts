@@ -1,8 +1,9 @@
 /**
- * Linearizable reads (ReadIndex; Raft thesis 6.4): all reads of a turn share one question to the leader, "what is
- * committed now, and do you still lead?", and are answered from this node's store once it has applied that far.
+ * Linearizable reads (ReadIndex; Raft thesis 6.4). All reads of one event-loop iteration share one request to the
+ * leader, which confirms its leadership and returns its commit index. They are answered from the local store once it
+ * has applied that index.
  *
- * A question or its answer can be lost; reads have no effect, so one that stays open is simply asked again.
+ * A request or its reply can be lost. Reads have no effects, so an unanswered request is simply repeated.
  */
 import type { ReadRequest } from '../../store/requests.js';
 import type { PendingRequest } from '../data/pending-request.js';
@@ -22,12 +23,15 @@ interface Waiting {
 export class ReadPath {
   private queue: PendingRead[] = [];
   private readonly questions = new Map<number, Question>();
-  /** Ascending by index: questions of later turns may be answered earlier, so it is kept sorted on insertion. */
+  /**
+   * The waiting reads in ascending index order. Later requests may be answered earlier, so the list is kept sorted on
+   * insertion.
+   */
   private waiting: Waiting[] = [];
   private nextTicket = 1;
   private readonly answer: (read: PendingRead) => void;
 
-  /** @param answer answers one read from the store as it is now. */
+  /** @param answer Answers one read from the store's current state. */
   constructor(answer: (read: PendingRead) => void) {
     this.answer = answer;
   }
@@ -42,7 +46,7 @@ export class ReadPath {
     return queue;
   }
 
-  /** The question of this turn, undefined when nothing is asked. */
+  /** Returns the ticket of this iteration's read-index request, or undefined if no reads are queued. */
   takeQuestion(nowMs: number): number | undefined {
     const reads = this.takeQueue().filter((read) => !read.settled);
     if (reads.length === 0) return undefined;
@@ -51,7 +55,7 @@ export class ReadPath {
     return ticket;
   }
 
-  /** @param appliedIndex below all others while the store is between two indexes */
+  /** @param appliedIndex Lower than any real index while the store is in the middle of an entry. */
   onReady(ticket: number, index: number, appliedIndex: number): void {
     const question = this.questions.get(ticket);
     if (question === undefined) return;
@@ -61,7 +65,7 @@ export class ReadPath {
     this.onApplied(appliedIndex);
   }
 
-  /** The reads of a question that cannot be answered now. */
+  /** Returns the reads of a read-index request that was refused. */
   onRefused(ticket: number): readonly PendingRead[] {
     const question = this.questions.get(ticket);
     this.questions.delete(ticket);
@@ -74,7 +78,10 @@ export class ReadPath {
     }
   }
 
-  /** The entry at `index` is being applied: answers those that need no later one, and nothing that is left of it. */
+  /**
+   * While the entry at `index` is being applied, answers the reads that need no later entry and are unaffected by the
+   * rest of this one.
+   */
   onBegun(index: number, isSettled: (key: Uint8Array) => boolean): void {
     this.waiting = this.waiting.flatMap((each) => {
       if (each.index > index) return each;
@@ -87,7 +94,7 @@ export class ReadPath {
     });
   }
 
-  /** The reads of questions asked before `beforeMs` that are still open. */
+  /** Takes the reads of the still unanswered read-index requests sent before `beforeMs`. */
   takeUnanswered(beforeMs: number): readonly PendingRead[] {
     const reads: PendingRead[] = [];
     for (const [ticket, question] of this.questions) {

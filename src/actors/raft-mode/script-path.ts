@@ -1,9 +1,9 @@
 /**
- * Scripts on the node that leads, in raft mode: they run on a copy of what has been applied here, and what they have done is proposed as a
- * transaction, on condition that its keys are still as the scripts have seen them. If they are not, the scripts run again.
+ * Runs scripts on the leader in raft mode. They run on an overlay of the applied state, and their effects are proposed
+ * as a transaction, conditional on their keys being unchanged. If the condition fails, the scripts run again.
  *
- * Scripts that wait for the same keys run one after the other on one copy, and are one transaction: so many of them take no more rounds of the
- * log than one.
+ * Scripts that wait for the same keys run in sequence on one overlay and form one transaction, so many of them take no
+ * more log rounds than one.
  */
 import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
@@ -21,12 +21,12 @@ export type PendingScript = PendingRequest<ScriptedTransaction>;
 export interface ScriptPathDeps {
   readonly engine: ScriptEngine;
   readonly long: LongScripts;
-  /** Of the entry that will be applied next. */
+  /** Returns the index of the next entry to be applied. */
   nextIndex(): number;
   readonly read: ReadKey;
-  /** As the store's `MemoryRules` say. */
+  /** Returns the corresponding setting of the store's `MemoryRules`. */
   knowsCollections(): boolean;
-  /** Ahead of the writes that wait to be proposed. */
+  /** Proposes a request ahead of the queued writes. */
   propose(request: KvRequest, timeoutMs: number, caller: Caller): void;
 }
 
@@ -38,23 +38,29 @@ interface Group {
   readonly scripts: PendingScript[];
 }
 
-/** Scripts of one transaction. */
+/** The maximum number of scripts in one transaction. */
 const MOST_TOGETHER = 256;
 
 export class ScriptPath {
   private readonly deps: ScriptPathDeps;
   private waiting: PendingScript[] = [];
-  /** Keys of scripts whose transaction is under way. */
+  /** The keys of scripts whose transaction is in flight. */
   private readonly busy = new Set<string>();
   private overtaken = false;
-  /** Scripts whose common transaction was refused. Each gets one of its own, so that a producer does not fail a consumer. */
+  /**
+   * Scripts whose shared transaction was rejected. Each gets its own transaction, so that a producer does not make a
+   * consumer fail.
+   */
   private readonly separated = new WeakSet<PendingScript>();
 
   constructor(deps: ScriptPathDeps) {
     this.deps = deps;
   }
 
-  /** Somebody else has written to the keys of a script meanwhile. It runs next when nothing is under way, so that this ends. */
+  /**
+   * Whether a concurrent write has changed a script's keys. The script then runs again when no proposal is in flight,
+   * so that it cannot starve.
+   */
   get isOvertaken(): boolean {
     return (this.overtaken || this.deps.long.isReady) && this.waiting.length > 0;
   }
@@ -63,13 +69,16 @@ export class ScriptPath {
     this.waiting.push(pending);
   }
 
-  /** Takes back everything that is not under way. */
+  /** Takes back all scripts that are not in flight. */
   takeWaiting(): PendingScript[] {
     this.deps.long.drop();
     return this.waiting.splice(0);
   }
 
-  /** Runs those whose keys are free. @param now the time of the batch in which their effects will be proposed */
+  /**
+   * Runs the scripts whose keys are free.
+   * @param now The time of the batch in which their effects will be proposed.
+   */
   run(now: LogTime): void {
     if (this.waiting.length === 0) return;
     this.overtaken = false;
@@ -78,7 +87,7 @@ export class ScriptPath {
     for (const group of this.takeGroups()) this.runTogether(group, now.timeMs - now.clockOffsetMs);
   }
 
-  /** Whether what a long script has done has been proposed. */
+  /** Returns whether the effects of a long script were proposed. */
   private goOnWithLong({ timeMs, clockOffsetMs }: LogTime): boolean {
     const { engine, read, long } = this.deps;
     const pending = this.waiting.find(
@@ -202,7 +211,7 @@ export class ScriptPath {
   }
 }
 
-/** One that waits is looked at in every turn. */
+/** Caches each script's keys, because a waiting script is examined in every event-loop iteration. */
 const KEYS = new WeakMap<PendingScript, readonly string[]>();
 
 function keysOf(pending: PendingScript): readonly string[] {

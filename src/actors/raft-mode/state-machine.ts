@@ -1,8 +1,9 @@
 /**
- * Applies committed entries to the store, in order, each once. What an entry means is decided here and in the store, from
- * the entry alone, so that all nodes come to the same state.
+ * Applies committed entries to the store, in order and exactly once. An entry's effect is determined here and in the
+ * store from the entry alone, so all nodes reach the same state.
  *
- * The many deletes of a long script may take several turns (`work`). Nothing else changes the store meanwhile, so it comes to the same.
+ * A long script's many deletes may be spread over several time slices (`work`). Nothing else changes the store
+ * meanwhile, so the result is the same.
  */
 import { assert } from '../../base/assert.js';
 import { ENTRY_KIND } from '../../base/entry-kind.js';
@@ -17,23 +18,25 @@ import type { KvStore } from '../../store/store.js';
 
 type Replies = readonly (WriteReply | undefined)[];
 
-/** An entry of which all is done but some deletes. */
+/** An entry that is fully applied except for some deletes. */
 interface Begun {
   readonly replies: Replies;
   readonly deletes?: LastDeletes | undefined;
 }
 
-/** A few milliseconds, with the cleaning that they bring about. */
+/** The deletes per time slice. They take a few milliseconds, including the cleaning that they cause. */
 const DELETES_A_TURN = 256;
 
 export class StateMachine {
   readonly store: KvStore;
-  /** Everything up to here is in the store. Grows by one with each entry, or to that of a snapshot. */
+  /**
+   * All entries up to this index are in the store. It advances by one per entry, or jumps to the index of a snapshot.
+   */
   private applied = 0;
   private appliedEntryTerm = 0;
-  /** As they are at this place in the log. */
+  /** The dictionaries at the current log position. */
   private dictionaries = NO_DICTIONARIES;
-  /** The entry behind `applied`, between `work` and `apply`. */
+  /** The entry after `applied`, set between `work` and `apply`. */
   private begun: Begun | undefined;
 
   constructor(store: KvStore) {
@@ -48,17 +51,23 @@ export class StateMachine {
     return this.appliedEntryTerm;
   }
 
-  /** Whether the store has the key as it will when the entry is applied that has been begun. */
+  /** Returns whether the key already has the state that it will have once the entry in progress is applied. */
   isSettled(key: Uint8Array): boolean {
     return this.begun?.deletes?.mayHave(key) !== true;
   }
 
-  /** Does as much of the next entry as fits a turn. False: nothing is left for `apply` but to say so. Throws as that does. */
+  /**
+   * Applies as much of the next entry as fits in one time slice. Returns false when `apply` only has to finalize it.
+   * Throws like `apply`.
+   */
   work(entry: Entry): boolean {
     return this.begin(entry).deletes?.execute(this.store, DELETES_A_TURN) === true;
   }
 
-  /** The replies of the entry's writes, undefined for pieces of a large value. Throws MalformedBytes for a committed entry that cannot be read. */
+  /**
+   * Applies the entry and returns the replies of its writes, with undefined for pieces of a large value.
+   * @throws MalformedBytes if a committed entry cannot be decoded.
+   */
   apply(entry: Entry): Replies {
     const { replies, deletes } = this.begin(entry);
     deletes?.execute(this.store, Infinity);
@@ -68,7 +77,7 @@ export class StateMachine {
     return replies;
   }
 
-  /** The store has been replaced by the state of a snapshot. */
+  /** Called after the store has been replaced by a snapshot. */
   onRestored(index: number, term: number, dictionaries: Dictionaries): void {
     assert(index >= this.applied, 'a snapshot never takes the state back');
     assert(this.begun === undefined, 'a snapshot comes between two entries');

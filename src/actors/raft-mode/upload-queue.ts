@@ -1,7 +1,8 @@
 /**
- * Large values on the node that leads, one after the other: each is proposed piece by piece, as many as may be under way, and then
- * the write that it belongs to, which makes it visible (store/log/logged-writes.ts). Until that is proposed nothing has happened, so
- * an upload that is given up for whatever reason is definitely not done; the store is told to drop its pieces.
+ * Queues large values on the leader and uploads them one at a time. Each value is proposed piece by piece, up to the
+ * in-flight limit, followed by the write that makes it visible (store/log/logged-writes.ts). Nothing has happened until
+ * that write is proposed, so an upload abandoned for any reason is definitely not applied; the store is told to drop
+ * its pieces.
  */
 import { assertNever } from '../../base/assert.js';
 import type { LoggedWrite, ValueWrite } from '../../store/log/logged-writes.js';
@@ -14,9 +15,9 @@ export type PendingLarge = PendingRequest<ValueWrite>;
 export interface Upload {
   readonly number: number;
   readonly pending: PendingLarge;
-  /** Bytes that have been proposed. */
+  /** The bytes proposed so far. */
   proposedBytes: number;
-  /** Of these, not applied yet. */
+  /** The bytes proposed but not yet applied. */
   inFlightBytes: number;
 }
 
@@ -34,7 +35,7 @@ export type UploadStep =
 export class UploadQueue {
   private readonly sizes: PieceSizes;
   private uploads: Upload[] = [];
-  /** Numbers of uploads that the store has pieces of, and that nobody will finish. */
+  /** The numbers of abandoned uploads whose pieces are still in the store. */
   private dropped: number[] = [];
   private nextNumber = 1;
 
@@ -42,7 +43,7 @@ export class UploadQueue {
     this.sizes = sizes;
   }
 
-  /** False when the value is not large: then it is none for this queue. */
+  /** Queues the write if its value is large, and returns whether it did. */
   maybeAdd(pending: PendingRequest): boolean {
     if (!isLarge(pending, this.sizes.largeValueBytes)) return false;
     this.uploads.push({ number: this.nextNumber++, pending, proposedBytes: 0, inFlightBytes: 0 });
@@ -53,13 +54,16 @@ export class UploadQueue {
     return this.uploads.length + this.dropped.length === 0;
   }
 
-  /** Takes back all that are not finished: this node does not lead any more. What the log has of them ends with its term. */
+  /**
+   * Takes back all unfinished uploads when this node loses leadership. Their pieces in the log are discarded when the
+   * term ends.
+   */
   takeAll(): PendingLarge[] {
     this.dropped = [];
     return this.uploads.splice(0).map(({ pending }) => pending);
   }
 
-  /** What to propose next; undefined while enough is under way. */
+  /** Returns the next step to propose, or undefined while enough is in flight. */
   next(): UploadStep | undefined {
     const dropped = this.dropped.shift();
     if (dropped !== undefined) return { type: 'drop', number: dropped, write: { type: 'drop', upload: dropped } };
@@ -99,8 +103,8 @@ export class UploadQueue {
   }
 
   /**
-   * The log takes nothing more for now: what was not proposed is handed out again. Pieces behind it that were may be handed out twice;
-   * the store takes each once, in order.
+   * Requeues a step that the log cannot accept for now. Later pieces that were already proposed may be proposed twice;
+   * the store accepts each once, in order.
    */
   onHeldUp(step: UploadStep): void {
     switch (step.type) {
@@ -119,7 +123,10 @@ export class UploadQueue {
     }
   }
 
-  /** The log takes nothing from this node, which may go on in its term all the same. @returns what is to be routed anew. */
+  /**
+   * Handles a step that the log refused from this node, which may nevertheless continue in its term.
+   * @returns The requests to reroute.
+   */
   onRefused(step: UploadStep): readonly PendingLarge[] {
     switch (step.type) {
       case 'piece':
@@ -135,7 +142,10 @@ export class UploadQueue {
     }
   }
 
-  /** It will not be finished. @returns whether it was still to be. */
+  /**
+   * Abandons an upload.
+   * @returns Whether it was still queued.
+   */
   giveUp(upload: Upload): boolean {
     const at = this.uploads.indexOf(upload);
     if (at < 0) return false;

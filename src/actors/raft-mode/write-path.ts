@@ -1,9 +1,10 @@
 /**
- * Writes on the node that leads: the writes of one turn become one log entry (a few when they are many), and each is
- * answered when its entry has been applied here. A large value is several entries (upload-queue.ts).
+ * Handles writes on the leader. The writes of one event-loop iteration become one log entry, or a few if there are
+ * many, and each is answered when this node has applied its entry. A large value takes several entries
+ * (upload-queue.ts).
  *
- * A proposal is named by a ticket until the control side says at which index of which term it stands. Then exactly one of
- * these happens: the entry applied at that index has that term (done, with the reply of the store), or another term
+ * A proposal is identified by a ticket until the control side reports its index and term. Exactly one of three outcomes
+ * follows: the entry applied at that index has that term (done, with the store's reply), it has another term
  * (definitely not done), or nothing is applied there before the deadline (unknown).
  */
 import { assertNever } from '../../base/assert.js';
@@ -25,10 +26,10 @@ export interface Proposal {
   readonly data: Uint8Array<ArrayBuffer>;
 }
 
-/** What the leader puts into a batch beside the writes. */
+/** The fields that the leader adds to a batch besides the writes. */
 export type BatchHeader = Omit<WriteBatch, 'writes'>;
 
-/** What a proposal is about: writes to answer, or a step of a large value, or both. */
+/** The content of a proposal: writes to answer, a step of a large value, or both. */
 interface Proposed {
   readonly writes: readonly PendingWrite[];
   readonly step?: UploadStep;
@@ -42,21 +43,21 @@ export class WritePath {
   private queue: PendingWrite[] = [];
   private readonly uploads: UploadQueue;
   private readonly pack: (write: KeyWrite) => KeyWrite;
-  /** Hears of each write that is applied, also if nobody waits for it any more. */
+  /** Called for each applied write, even if no caller is waiting for it any more. */
   private readonly onDone: ((request: WriteRequest, reply: WriteReply) => void) | undefined;
   private readonly proposed = new Map<number, Proposed>();
   /**
-   * By index. Several terms can be awaited at one index: an entry of a leadership that was lost may yet be committed by
-   * another leader that has it, until something else is applied there.
+   * The awaited entries by index. Several terms can be awaited at one index: until something else is applied there, an
+   * entry from a lost leadership may still be committed by another leader that has it.
    */
   private readonly awaited = new Map<number, AwaitedEntry[]>();
   private nextTicket = 1;
-  /** What was proposed last has `lastDeletes`. */
+  /** Whether the last proposal has `lastDeletes`. */
   private isLastLong = false;
-  /** Of this node's leadership. */
+  /** The misses noted during this node's leadership. */
   private noted = new NotedMisses(0);
 
-  /** @param pack makes values smaller; they stay as they are if left out */
+  /** @param pack Compresses values. By default they are left unchanged. */
   constructor(
     sizes: PieceSizes = PIECE_SIZES,
     pack = (write: KeyWrite): KeyWrite => write,
@@ -71,12 +72,12 @@ export class WritePath {
     return this.noted;
   }
 
-  /** What was noted in an earlier term may have been written to by another leader. */
+  /** Discards the misses noted in an earlier term, because another leader may have written those keys since. */
   onTerm(term: number): void {
     if (term !== this.noted.era) this.noted = new NotedMisses(term);
   }
 
-  /** Whether large values wait for their turn, or are under way. */
+  /** Whether large values are queued or being uploaded. */
   get hasUploads(): boolean {
     return !this.uploads.isEmpty;
   }
@@ -90,30 +91,36 @@ export class WritePath {
     if (!this.uploads.maybeAdd(write)) this.queue.push(write);
   }
 
-  /** Ahead of those that wait. */
+  /** Queues a write ahead of the others. */
   addFirst(write: PendingWrite): void {
     this.queue.unshift(write);
   }
 
-  /** Whether something is proposed in this term that is not applied yet. */
+  /** Whether a proposal of this term has not been applied yet. */
   get isInProgress(): boolean {
     if (this.proposed.size > 0) return true;
     return [...this.awaited.values()].some((entries) => entries.some(({ term }) => term === this.noted.era));
   }
 
-  /** Nothing is proposed behind the deletes of a long script until they are applied: reads would have to wait for it, and so for them. */
+  /**
+   * Whether proposals are blocked until a long script's deletes are applied. Reads would have to wait for any later
+   * entry, and hence for those deletes.
+   */
   get isHeldUp(): boolean {
     return (this.isLastLong &&= this.isInProgress);
   }
 
-  /** Takes back everything that has not been handed out as a proposal. */
+  /** Takes back all writes that have not been handed out as a proposal. */
   takeQueue(): PendingWrite[] {
     const { queue } = this;
     this.queue = [];
     return [...queue, ...this.uploads.takeAll()];
   }
 
-  /** The proposals of this turn. `header` gives what the leader has to say with each; it is asked only if there is one. */
+  /**
+   * Returns the proposals of this event-loop iteration. `header` supplies the leader's fields for each, and is called
+   * only if there is a proposal.
+   */
   takeProposals(header: () => BatchHeader): Proposal[] {
     const proposals: Proposal[] = [];
     let batch: PendingWrite[] = [];
@@ -159,7 +166,7 @@ export class WritePath {
     return write.type === 'finish' ? { ...write, write: this.noted.settle(write.write) } : write;
   }
 
-  /** A proposal of which nobody waits to hear: it moves the log's time on, and says what the leader has to say. */
+  /** Builds a proposal that no client waits for. It advances the log time and carries the leader's header fields. */
   proposeUpkeep(header: BatchHeader, writes: readonly LoggedWrite[] = []): Proposal {
     const ticket = this.nextTicket++;
     this.proposed.set(ticket, { writes: [] });
@@ -175,7 +182,7 @@ export class WritePath {
     else others.push({ term, ...proposed });
   }
 
-  /** The writes of a proposal that was not made, for another try. Each is definitely not done. */
+  /** Returns the writes of a dropped proposal, for a retry. They are definitely not done. */
   onNotProposed(ticket: number, reason: DropReason): readonly PendingWrite[] {
     const { writes: batch = [], step } = this.proposed.get(ticket) ?? {};
     this.proposed.delete(ticket);
@@ -211,7 +218,7 @@ export class WritePath {
     this.awaited.delete(index);
   }
 
-  /** State up to `index` came as a snapshot: what became of the entries in it cannot be told. */
+  /** Handles a snapshot that covers the log up to `index`. The outcome of the proposals in that range is unknown. */
   onRestored(index: number): void {
     for (const [at, entries] of this.awaited) {
       if (at > index) continue;
@@ -223,7 +230,10 @@ export class WritePath {
     }
   }
 
-  /** @param isOurs it is the piece that was applied there. @param reply why it was refused, if it was. */
+  /**
+   * @param isOurs Whether the entry applied at that index is this piece.
+   * @param reply The reason for the rejection, if the piece was rejected.
+   */
   private onPieceApplied(
     { upload, bytes }: Extract<UploadStep, { type: 'piece' }>,
     isOurs: boolean,

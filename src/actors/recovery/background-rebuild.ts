@@ -1,7 +1,8 @@
 /**
- * Rebuilds the segments of a holder that stays away, on the acting primary, before anybody asks for them (docs/internals/replication.md,
- * "Degraded read"): most absences are restarts, so it begins after a delay, goes on one segment at a time while no request waits for one,
- * and stops where the memory for it ends. It is given up with the primaryship, when the holder is back. One for each group.
+ * Proactively rebuilds, on the acting primary, the segments of a holder that stays down (docs/internals/replication.md,
+ * "Degraded read"). Most outages are restarts, so it starts after a delay. It rebuilds one segment at a time while no
+ * request is waiting for one, and stops when its memory budget is exhausted. It is abandoned with the primary role when
+ * the holder returns. There is one instance per group.
  */
 import { asDcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
@@ -11,9 +12,9 @@ import type { Replica } from '../ecc/replica.js';
 
 export interface BackgroundRebuildDeps {
   readonly group: number;
-  /** Data positions. */
+  /** The number of data positions. */
   readonly k: number;
-  /** How long a holder has to be away; 0: nothing is rebuilt before it is asked for. */
+  /** How long a holder must be down before rebuilding starts. 0 means that segments are rebuilt only on demand. */
   readonly delayMs: number;
   readonly replica: Pick<Replica, 'primary' | 'state' | 'parity'>;
   readonly reads: Pick<DegradedReads, 'rebuild' | 'isBusy' | 'mayKeep'>;
@@ -21,14 +22,14 @@ export interface BackgroundRebuildDeps {
   readonly logger: Logger;
 }
 
-/** After a segment that could not be rebuilt, or for which there was no memory. */
+/** The retry delay after a segment could not be rebuilt or did not fit in memory. */
 const AGAIN_MS = 5_000;
 
 export class BackgroundRebuild {
   private readonly deps: BackgroundRebuildDeps;
-  /** By position: since when this node acts for its holder. */
+  /** The time since which this node has been acting primary for each position. */
   private readonly actingSinceMs = new Map<number, number>();
-  /** By position: segments up to this number have been looked at. */
+  /** The highest segment number examined so far, by position. */
   private readonly looked = new Map<number, number>();
   private pausedUntilMs = 0;
   private isRunning = false;
@@ -37,14 +38,17 @@ export class BackgroundRebuild {
     this.deps = deps;
   }
 
-  /** Whether this node acts for a holder that has been away for long: then it may use what memory is free. */
+  /**
+   * Whether this node is acting primary for a holder that has been down for long, in which case it may use all free
+   * memory.
+   */
   get isInProgress(): boolean {
     const { scheduler, delayMs } = this.deps;
     const nowMs = scheduler.nowMs();
     return delayMs > 0 && [...this.actingSinceMs.values()].some((sinceMs) => nowMs - sinceMs >= delayMs);
   }
 
-  /** Every few milliseconds. */
+  /** Advances the rebuild. Call it every few milliseconds. */
   tick(): void {
     const { replica, k, scheduler } = this.deps;
     const nowMs = scheduler.nowMs();
@@ -89,7 +93,7 @@ export class BackgroundRebuild {
     if (this.looked.get(position) === number) this.looked.set(position, number - 1);
   }
 
-  /** The next segment that is not here, of a holder that has been away for long. */
+  /** Returns the next locally missing segment of a holder that has been down for long enough. */
   private next(): { readonly position: number; readonly number: number; readonly bytes: number } | undefined {
     const { replica, scheduler, delayMs } = this.deps;
     for (const [position, sinceMs] of this.actingSinceMs) {

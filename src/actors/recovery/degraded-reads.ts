@@ -1,12 +1,12 @@
 /**
- * Gives sealed segments whose bytes are not here, since this node has folded or lost them, their bytes back, from what the other
- * in-sync nodes of the group have of the stripe (docs/internals/replication.md, I10). Asks all of them (shard-fetcher.ts)
- * and uses the first sufficient set of answers (segment-solver.ts). What is not determined yet is asked for again after a pause,
- * with everything read afresh, since stripes change meanwhile.
+ * Restores the bytes of sealed segments that this node has folded or lost, from the stripe's shards on the group's
+ * other in-sync nodes (docs/internals/replication.md, I10). It queries all of them (shard-fetcher.ts) and uses the
+ * first sufficient set of replies (segment-solver.ts). If the replies do not determine the segment, it retries after a
+ * pause and reads everything again, since stripes change meanwhile.
  *
- * The store gets the bytes back only if it still misses that very segment. They stay as a cache within a budget, the oldest
- * give way first, except those that a request is waiting for. Requests for one segment share one rebuild; few are under way at a
- * time, and those that somebody waits for come first. Owned by Recovery, one for each group.
+ * The store receives the bytes only if it still lacks that same segment. They remain cached within a budget, and the
+ * oldest are evicted first, except those that a request is waiting for. Requests for one segment share a rebuild. Few
+ * rebuilds run concurrently, and urgent ones go first. Recovery owns one instance per group.
  */
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
@@ -25,34 +25,35 @@ import { ShardSet } from './shard-set.js';
 export interface DegradedReadsDeps {
   readonly self: NodeId;
   readonly group: number;
-  /** Data positions: as many shards make a segment. */
+  /** The number of data positions, which is the number of shards needed to rebuild a segment. */
   readonly k: number;
   readonly replica: Pick<Replica, 'state' | 'shardsOf' | 'parity' | 'epoch' | 'onStoreChanged'>;
   readonly questions: ShardFetcher;
   readonly solver: Pick<SegmentSolver, 'solve'>;
   readonly scheduler: Scheduler;
-  /** Bytes of rebuilt segments that are kept now, as far as there is memory. 64 MiB by default. */
+  /** Returns the current budget for cached rebuilt segments, subject to available memory. Defaults to 64 MiB. */
   readonly cacheBytes?: () => number;
   readonly memory: NodeMemory;
   readonly buffers: ShardBuffers;
   readonly turns: RebuildScheduler;
   /** A segment has been rebuilt. */
   onRebuilt?(): void;
-  /** Nobody who is in sync could help to rebuild the segment for a while: it may be lost. */
+  /** Called when the in-sync nodes have failed for a while to rebuild the segment, so it may be lost. */
   onGivenUp?(position: number, segment: Segment): void;
-  /** Why asking again is of no use: too few members are up, and nobody takes over. */
+  /** Returns the error if retrying is futile, because too few members are up and there is no failover. */
   hopeless?(): DcacheError | undefined;
 }
 
 const GIVE_UP_MS = 5_000;
-/** Rebuilt segments may take this much of a group while nothing is said of it. */
+/** The default budget per group for cached rebuilt segments. */
 export const REBUILT_BYTES = 64 * 1024 * 1024;
 
 type Outcome = 'done' | 'undetermined';
 
 /**
- * What can be said of a sealed segment whose bytes are not here. `undecodable`: all members have answered in this epoch, what they have does not
- * determine it, and whoever could still tell more is out of sync. `unclear`: ask again.
+ * The verdict on a sealed segment whose bytes were not local. `undecodable` means that all members have replied in this
+ * epoch, that their shards do not determine the segment, and that every node that could add more is out of sync.
+ * `unclear` means that the caller should retry.
  */
 export type Verdict = 'here' | 'undecodable' | 'unclear';
 
@@ -72,17 +73,20 @@ export class DegradedReads implements SegmentRebuilder {
     this.cache = new RebuiltCache(mostBytes, () => replica.onStoreChanged());
   }
 
-  /** Whether anybody waits for a segment. */
+  /** Whether any rebuild is being waited for. */
   get isBusy(): boolean {
     return this.inProgress.size > 0;
   }
 
-  /** Whether a segment of so many bytes can be kept without another one giving way. */
+  /** Returns whether a segment of this size can be cached without evicting another. */
   mayKeep(bytes: number): boolean {
     return this.cache.hasSpaceFor(bytes) && this.deps.memory.hasSpareMemory(bytes);
   }
 
-  /** Counts what this node has sealed and folded itself as an acting primary, so that it gives way as well. */
+  /**
+   * Adds the segments that this node has sealed and folded as acting primary to the cache, so that they can be evicted
+   * too.
+   */
   adoptFolded(position: number): void {
     const { replica } = this.deps;
     const table = replica.state(position)?.store.table;
@@ -108,8 +112,9 @@ export class DegradedReads implements SegmentRebuilder {
   }
 
   /**
-   * Asks once whether the segment can be rebuilt, and does that if so.
-   * @param isHeld whether the holder of a data position is in sync, so that its segments can be had sooner or later.
+   * Runs one round of shard requests to find out whether the segment can be rebuilt, and rebuilds it if so.
+   * @param isHeld Returns whether the holder of a data position is in sync, so that its segments will be available
+   *   eventually.
    */
   async judge(position: number, number: number, isHeld: (position: number) => boolean): Promise<Verdict> {
     const segment = this.missing(position, number);
@@ -151,7 +156,7 @@ export class DegradedReads implements SegmentRebuilder {
     return turn.done;
   }
 
-  /** Asks until the segment is here, or needed no more. */
+  /** Retries until the segment is rebuilt or no longer needed. */
   private async persist(position: number, number: number, priority: RebuildPriority): Promise<void> {
     const { questions, scheduler, group } = this.deps;
     const startedAtMs = scheduler.nowMs();
@@ -171,13 +176,16 @@ export class DegradedReads implements SegmentRebuilder {
     }
   }
 
-  /** The segment, if it is still one that was sealed and whose bytes are not here: folded and dropped, or found damaged. */
+  /**
+   * Returns the segment if it is still sealed and its bytes are missing locally, because they were folded and dropped
+   * or found corrupt.
+   */
   private missing(position: number, number: number): Segment | undefined {
     const segment = this.deps.replica.state(position)?.store.table.maybe(number);
     return segment?.state === 'sealed' && !segment.isRaw ? segment : undefined;
   }
 
-  /** One round: what everybody has, until the segment can be made of it. */
+  /** Runs one round, collecting shards from all members until the segment can be decoded. */
   private async ask(position: number, segment: Segment, priority: RebuildPriority): Promise<Outcome> {
     const { questions, k } = this.deps;
     return this.withView(segment, async (view) => {
@@ -191,7 +199,7 @@ export class DegradedReads implements SegmentRebuilder {
     });
   }
 
-  /** What is here of the stripe, for others to add to, until `use` has settled. */
+  /** Lends `use` the local shards of the stripe, to which remote shards can be added, until it settles. */
   private async withView<Result>(
     { number, sizeBytes }: Segment,
     use: (view: ShardSet) => Promise<Result>,
@@ -205,7 +213,10 @@ export class DegradedReads implements SegmentRebuilder {
     }
   }
 
-  /** To be called whenever `view` has grown: the bytes of the segment, once they can be had. */
+  /**
+   * Returns a function to call whenever `view` has grown. It resolves with the segment's bytes once they can be
+   * decoded.
+   */
   private attempt(
     position: number,
     segment: Segment,
@@ -217,7 +228,7 @@ export class DegradedReads implements SegmentRebuilder {
     return () => this.deps.solver.solve(view, wanted, tried);
   }
 
-  /** @param bytes copied */
+  /** @param bytes The rebuilt bytes, which are copied. */
   private giveBack(position: number, segment: Segment, bytes: Uint8Array): void {
     const { replica } = this.deps;
     const { number, checksum } = segment;
@@ -239,9 +250,10 @@ interface Rebuilt {
 }
 
 /**
- * Raw bytes that an acting primary could do without, having folded them: of segments that it has rebuilt, or sealed itself. Oldest
- * first, within a budget. The bytes lie in the store; a segment that gives way has them
- * dropped there. One that somebody waits for does not give way, even above the budget: a large value needs all of its segments.
+ * A cache of the raw segments that an acting primary could do without because it has folded them: those that it has
+ * rebuilt or sealed itself. It evicts the oldest first to stay within a budget. The bytes live in the store, and
+ * eviction drops them there. A segment that a request is waiting for is never evicted, even over budget, because a
+ * large value needs all of its segments.
  */
 class RebuiltCache {
   private readonly maxBytes: () => number;
@@ -250,7 +262,10 @@ class RebuiltCache {
   private readonly pins = new Map<string, number>();
   private heldBytes = 0;
 
-  /** @param maxBytes what may be held now. @param onDropped bytes of a store are gone */
+  /**
+   * @param maxBytes Returns the current capacity.
+   * @param onDropped Called when segment bytes have been dropped from a store.
+   */
   constructor(maxBytes: () => number, onDropped: () => void) {
     this.maxBytes = maxBytes;
     this.onDropped = onDropped;
@@ -260,12 +275,12 @@ class RebuiltCache {
     return this.heldBytes;
   }
 
-  /** Whether `bytes` more can be kept without anything giving way. */
+  /** Returns whether another `bytes` fit without evicting anything. */
   hasSpaceFor(bytes: number): boolean {
     return this.heldBytes + bytes <= this.maxBytes();
   }
 
-  /** Keeps the segments of these names until the function that is returned is called. */
+  /** Pins the named segments until the returned function is called. */
   pin(names: readonly string[]): () => void {
     for (const name of names) this.pins.set(name, (this.pins.get(name) ?? 0) + 1);
     return () => {
@@ -278,7 +293,7 @@ class RebuiltCache {
     };
   }
 
-  /** `segment` of `table` has its bytes, and is folded. */
+  /** Adds `segment` of `table`, which must have its bytes and be folded. */
   add(name: string, table: SegmentTable, segment: Segment): void {
     if (this.entries.get(name)?.segment === segment) return;
     this.remove(name);
@@ -288,7 +303,7 @@ class RebuiltCache {
     this.makeSpace();
   }
 
-  /** Lets go of the oldest segments beyond what may be held. */
+  /** Evicts the oldest segments until the cache is within its capacity. */
   makeSpace(): void {
     const maxBytes = this.maxBytes();
     if (this.heldBytes <= maxBytes) return;

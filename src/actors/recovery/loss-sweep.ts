@@ -1,20 +1,24 @@
 /**
- * After a declared loss, gives up what nobody can decode any more in the partitions that this node leads in place of their holders (docs/internals/replication.md): its segments end at all members by one log entry (`lose`), with every key in them, and their parity shards
- * begin anew. Until then such keys can be neither read nor written; afterwards they are misses, and the map tells of the loss.
+ * After a declared loss, discards the undecodable segments of the partitions for which this node is acting primary
+ * (docs/internals/replication.md). One log entry (`lose`) removes those segments and all their keys on every member,
+ * and their parity shards start afresh. Until then such keys can be neither read nor written. Afterwards they are
+ * misses, and the map records the loss.
  *
- * Less than a member can be lost: a bit flips in the last shard that a stripe has to spare, while one of its segments is missing. Then no node is
- * gone, and nobody knows before somebody asks for the segment in vain. Such a segment is *doubtful*: it is asked about in the same rounds, and
- * when it is found undecodable the node reports its group as damaged (cluster/loss/loss-plan.ts). It is given up once a loss is declared *after* it
- * became doubtful; a loss that was declared before was another one.
+ * A loss can be smaller than a member: a bit may flip in a stripe's last redundant shard while one of its segments is
+ * missing. No node is gone then, and the loss goes unnoticed until a rebuild of the segment fails. Such a segment is
+ * *doubtful*. It is probed in the same rounds, and if it proves undecodable, the node reports its group as damaged
+ * (cluster/loss/loss-plan.ts). It is discarded once a loss is declared *after* it became doubtful; an earlier
+ * declaration concerned another loss.
  *
- * State: the doubtful segments, and the verdicts of the rounds so far. A segment is *suspect* when more positions without a holder in sync lie in its stripe
- * than there are parity holders to solve for them, or when the shard here does not record it. A suspect is asked about, as a degraded read
- * would; only what is found undecodable in several rounds of one epoch, by the word of all members, is given up. The rounds are apart by more
- * than it takes a member to apply what is committed, and what is asked goes behind what was appended, over the same links; so nobody is
- * only late. Within m failures nothing is ever suspect: of a group that has lost nothing, no more than what is doubtful is looked at.
+ * The state consists of the doubtful segments and the verdicts of the rounds so far. A segment is *suspect* if its
+ * stripe has more positions without an in-sync holder than there are parity holders to solve for them, or if the local
+ * shard does not record it. A suspect is probed like a degraded read. It is discarded only if the replies of all
+ * members show it to be undecodable in several rounds of one epoch. The rounds are further apart than a member takes to
+ * apply committed entries, and probes follow appends on the same links, so no member is merely lagging. Within m
+ * failures nothing is ever suspect: in a group without a loss, only doubtful segments are examined.
  *
- * Whatever comes in between does no harm: with a new epoch the rounds begin anew; a new primary of the partition begins with none; an entry that
- * was not committed is taken back, and the segments are suspects again.
+ * Interruptions are harmless. A new epoch restarts the rounds, and a new primary starts with none. An uncommitted entry
+ * is rolled back, and its segments become suspects again.
  */
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Group } from '../../cluster/map/cluster-map.js';
@@ -29,18 +33,18 @@ export interface LossSweepDeps {
   readonly reads: Pick<DegradedReads, 'judge'>;
   readonly nowMs: () => number;
   readonly logger: Logger;
-  /** While this node leads it. */
+  /** Returns the partition while this node is its primary. */
   primary(position: number): LedPartition | undefined;
-  /** Segments have been given up: there is something to send. */
+  /** Called when segments have been discarded, so that there are entries to send. */
   onLost(segments: number): void;
 }
 
-/** Rounds in which a segment has to be found undecodable, and the time between two of them. */
+/** The number of rounds in which a segment must be found undecodable, and the interval between rounds. */
 const ROUNDS = 3;
 const ROUND_MS = 1_000;
-/** Others become so when somebody asks for them again. */
+/** The maximum number of doubtful segments. Further ones become doubtful when they are requested again. */
 const MAX_DOUBTFUL = 1_024;
-/** Segments of one entry: looking for their records goes through the whole index. */
+/** The segments discarded per entry. Finding their records scans the entire index. */
 const SEGMENTS_AT_A_TIME = 256;
 
 interface Doubt {
@@ -50,7 +54,7 @@ interface Doubt {
 
 interface Suspect {
   readonly segment: Segment;
-  /** Part of a loss that has been declared. */
+  /** Whether the segment is part of a declared loss. */
   readonly isDeclared: boolean;
 }
 
@@ -61,9 +65,12 @@ interface Suspicion extends Suspect {
 export class LossSweep {
   private readonly deps: LossSweepDeps;
   private group: Group | undefined;
-  /** By position; of this epoch. */
+  /** The suspicions of the current epoch, by position. */
   private suspicions = new Map<number, readonly Suspicion[]>();
-  /** Could not be rebuilt for a request; with its position, and the lossGeneration of the group then. */
+  /**
+   * The segments that could not be rebuilt for a request, each with its position and the group's lossGeneration at that
+   * time.
+   */
   private readonly doubtful = new Map<Segment, Doubt>();
   private isRunning = false;
   private nextRoundMs = 0;
@@ -77,18 +84,18 @@ export class LossSweep {
     this.group = group;
   }
 
-  /** The segment could not be rebuilt for a request. */
+  /** Marks a segment as doubtful after it could not be rebuilt for a request. */
   onGivenUp(position: number, segment: Segment): void {
     if (this.group === undefined || this.doubtful.has(segment) || this.doubtful.size >= MAX_DOUBTFUL) return;
     this.doubtful.set(segment, { position, lossGeneration: this.group.lossGeneration });
   }
 
-  /** Whether something that this node leads cannot be decoded any more, though no loss has been declared because of it. */
+  /** Whether data of which this node is primary is undecodable, and no loss has been declared for it. */
   get isDamaged(): boolean {
     return [...this.suspicions.values()].flat().some(({ rounds, isDeclared }) => rounds >= ROUNDS && !isDeclared);
   }
 
-  /** To be called every few milliseconds. */
+  /** Starts a round if one is due. Call it every few milliseconds. */
   maybeRun(): void {
     const { group } = this;
     const { nowMs, logger } = this.deps;
@@ -126,7 +133,7 @@ export class LossSweep {
     }
   }
 
-  /** Another node leads the partition. */
+  /** Called when another node has become primary of the partition. */
   private forget(position: number): void {
     this.suspicions.delete(position);
     for (const [segment, doubt] of this.doubtful) if (doubt.position === position) this.doubtful.delete(segment);
@@ -148,7 +155,7 @@ export class LossSweep {
     return suspects;
   }
 
-  /** Segments that nobody may be able to decode since a loss was declared. */
+  /** Returns the segments that may be undecodable since a loss was declared. */
   private lacking(group: Group, position: number): Segment[] {
     const { replica, k } = this.deps;
     const { parity } = replica;
@@ -187,7 +194,7 @@ export class LossSweep {
   }
 }
 
-/** Whether it is still in the table, sealed, and its bytes are not here. */
+/** Returns whether the segment is still in the table, is sealed, and has no local bytes. */
 function isMissing(table: SegmentTable | undefined, segment: Segment): boolean {
   return table?.maybe(segment.number) === segment && segment.state === 'sealed' && !segment.isRaw;
 }

@@ -1,24 +1,25 @@
 /**
- * How many segments a node rebuilds at a time, over all its groups: as many as its free memory has buffers for, and one in any
- * case, for which there is a reserve (replication/memory-reserve.ts). What somebody waits for never waits for what is only of use
- * later (segments for learners and for holders that stay away, scrubs): each sort has turns of its own, and where memory is short
- * the urgent go first.
+ * Limits the concurrent segment rebuilds of a node across all its groups. It allows as many as free memory has buffers
+ * for, and always at least one, for which there is a reserve (replication/memory-reserve.ts). Urgent rebuilds never
+ * wait for background ones (for learners, for holders that stay down, and for scrubs): each priority has its own
+ * permits, and urgent rebuilds go first when memory is short.
  */
 import type { NodeMemory } from '../../replication/node-memory.js';
 
 /**
- * Of each sort. A rebuild is a few hops between nodes and little work: of those that somebody waits for as many go on as there may be
- * different segments in a batch, since behind one another each would wait for the hops of all before it.
+ * The maximum number of concurrent rebuilds per priority. A rebuild is a few network hops and little work. The urgent
+ * limit matches the number of distinct segments that a batch may have, because in sequence each would wait for the hops
+ * of all earlier ones.
  */
 const MAX_UNDER_WAY = { urgent: 16, patient: 4 } as const satisfies Record<RebuildPriority, number>;
 
-/** Urgent: a request, or memory that has to come free, waits for it. */
+/** A rebuild is urgent if a request or memory reclamation is waiting for it. */
 export type RebuildPriority = 'urgent' | 'patient';
 
 export interface RebuildPermit {
-  /** Settles as the work does. */
+  /** Settles when the work does. */
   readonly done: Promise<void>;
-  /** Somebody waits for it now: if it has not begun, it goes before what is patient. */
+  /** Makes the rebuild urgent. If it has not started, it goes ahead of background rebuilds. */
   readonly prioritize: () => void;
 }
 
@@ -30,17 +31,17 @@ interface Waiting {
 export class RebuildScheduler {
   private readonly memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>;
   private readonly nodes: number;
-  /** In the order in which they came. */
+  /** The waiting rebuilds in arrival order. */
   private waiting: Waiting[] = [];
   private readonly running = { urgent: 0, patient: 0 };
 
-  /** @param nodes of a group: each may give a shard to a rebuild. */
+  /** @param nodes The number of nodes in a group, each of which may contribute a shard to a rebuild. */
   constructor(memory: Pick<NodeMemory, 'unitBytes' | 'hasSpace'>, nodes: number) {
     this.memory = memory;
     this.nodes = nodes;
   }
 
-  /** @param work is told of what sort it was when it began. */
+  /** @param work Receives the priority that the rebuild had when it started. */
   run(work: (priority: RebuildPriority) => Promise<void>, priority: RebuildPriority): RebuildPermit {
     const waiting: Waiting = { priority, begin: () => undefined };
     const turn = new Promise<RebuildPriority>((resolve) => (waiting.begin = resolve));
@@ -78,7 +79,7 @@ export class RebuildScheduler {
     }
   }
 
-  /** The first that waits and may begin now. */
+  /** Returns the first waiting rebuild that may start now. */
   private nextOf(priority: RebuildPriority): Waiting | undefined {
     const inProgress = this.running.urgent + this.running.patient;
     const bytesOfOne = this.memory.unitBytes * (this.nodes + 2);

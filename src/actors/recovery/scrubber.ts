@@ -1,7 +1,8 @@
 /**
- * Goes through everything that this node holds and has each stripe checked (stripe-check.ts), one at a time and so many bytes a
- * second: by itself once an interval, at once when somebody asks for it, and single stripes that a rebuild has put under suspicion.
- * Also folds in what parity shards owe. One for each node, owned by LocalGroups.
+ * Scrubs all data on this node by checking each stripe (stripe-check.ts), one at a time and at a limited byte rate. A
+ * pass runs automatically once per interval, or immediately on request. Single stripes are checked when a rebuild has
+ * made them suspect. The scrubber also folds in the segments that parity shards owe. LocalGroups owns one instance per
+ * node.
  */
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -9,16 +10,16 @@ import type { ScrubProgress, ScrubRun } from '../data/data-plane.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { Finding, StripeFindings } from './stripe-check.js';
 
-/** One group of this node. */
+/** The scrubber's view of one of this node's groups. */
 export interface ScrubbedGroup {
   readonly group: number;
-  /** Requests wait for segments of this group. */
+  /** Whether requests are waiting for segments of this group. */
   readonly isBusy: boolean;
-  /** Numbers of the stripes whose shards here owe segments. */
+  /** Returns the numbers of the stripes whose local shards owe segments. */
   owing(): readonly number[];
   stripes(): readonly number[];
   check(stripe: number): Promise<StripeFindings>;
-  /** Resolves with the bytes that were folded in. */
+  /** Folds in the owed segments, and resolves with the number of bytes folded. */
   refold(stripe: number): Promise<number>;
 }
 
@@ -26,7 +27,7 @@ export interface ScrubberDeps {
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Between two passes; 0: none by itself. */
+  /** The interval between passes. 0 disables automatic passes. */
   readonly intervalMs: number;
   groups(): Iterable<ScrubbedGroup>;
 }
@@ -34,7 +35,7 @@ export interface ScrubberDeps {
 interface StripeToCheck {
   readonly group: ScrubbedGroup;
   readonly stripe: number;
-  /** Shards that were mended when others of the stripe could not be checked. */
+  /** The number of shards already repaired in a pass that could not check the rest of the stripe. */
   readonly mended: number;
 }
 
@@ -43,21 +44,25 @@ interface Pass extends ScrubRun {
   progress: ScrubProgress;
 }
 
-/** Of a pass that nobody waits for. */
+/** The rate of an automatic background pass. */
 const GENTLE_BYTES_PER_SECOND = 8 * 1024 * 1024;
-/** Of one that somebody has asked for, and of folding in what is owed. */
+/** The rate of a requested pass, and of folding in owed segments. */
 const EAGER_BYTES_PER_SECOND = 64 * 1024 * 1024;
-/** A gentle pass waits so long while requests wait for rebuilds. */
+/** How long a background pass pauses while requests are waiting for rebuilds. */
 const BUSY_PAUSE_MS = 50;
 /**
- * So many stripes that could not be checked are checked again at the end of a pass, after a while and so often: what changed while it was
- * looked at is at rest then. More of them lack something that will not be there so soon.
+ * Up to MAX_SECOND_LOOKS stripes that could not be checked are retried at the end of a pass, after a delay, for up to
+ * LOOKS attempts. Stripes that changed during their check have settled by then. A larger number means that something is
+ * missing that will not return soon.
  */
 const MAX_SECOND_LOOKS = 64;
 const LOOKS = 3;
-/** What is owed and cannot be had is tried again after this, and suspicions about one stripe are heard this often. */
+/**
+ * The retry delay for owed segments that are unavailable, and the minimum interval between suspicions accepted for one
+ * stripe.
+ */
 const AGAIN_MS = 2_000;
-/** Stripes under suspicion that wait for their turn; the next pass finds the others. */
+/** The maximum number of queued suspect stripes. The next pass finds the others. */
 const MAX_SUSPECTS = 256;
 
 const NOTHING: ScrubProgress = {
@@ -74,10 +79,13 @@ export class Scrubber {
   private readonly deps: ScrubberDeps;
   private pass: Pass | undefined;
   private nextPassMs: number;
-  /** By group and stripe: since when; those that were checked stay for a while. */
+  /**
+   * The suspect stripes, keyed by group and stripe, with the time they became suspect. Checked stripes remain for a
+   * while.
+   */
   private readonly suspects = new Map<string, { group: number; stripe: number; atMs: number; isChecked: boolean }>();
   private isMending = false;
-  /** When what is owed may be tried again, and with which of it to go on. */
+  /** The earliest time to retry the pending folds. `refolds` selects the one to continue with. */
   private refoldAtMs = 0;
   private refolds = 0;
   private stopped = false;
@@ -87,12 +95,12 @@ export class Scrubber {
     this.nextPassMs = deps.scheduler.nowMs() + deps.intervalMs;
   }
 
-  /** Checks everything now, or makes haste with the pass that is under way. */
+  /** Starts a full pass now, or speeds up the pass in progress. */
   run(): ScrubRun {
     return this.begin(EAGER_BYTES_PER_SECOND);
   }
 
-  /** A rebuild came out wrong, and a shard that this node gave was in it. */
+  /** Queues a stripe for checking, because a shard from this node was part of a rebuild with a wrong result. */
   suspect(group: number, stripe: number): void {
     const name = `${group}/${stripe}`;
     if (this.suspects.has(name) || this.suspects.size >= MAX_SUSPECTS) return;
@@ -100,7 +108,7 @@ export class Scrubber {
     this.maybeRepair();
   }
 
-  /** Every few milliseconds. */
+  /** Advances scrubbing and repair. Call it every few milliseconds. */
   tick(): void {
     const { scheduler, intervalMs } = this.deps;
     const nowMs = scheduler.nowMs();
@@ -150,7 +158,10 @@ export class Scrubber {
     return progress;
   }
 
-  /** Resolves with what could not be checked and may be checked again, `maxLeft` at most; all others are in the progress then. */
+  /**
+   * Resolves with at most `maxLeft` stripes that could not be checked and may be retried. All others are counted in the
+   * progress by then.
+   */
   private async checkAll(pass: Pass, work: readonly StripeToCheck[], maxLeft: number): Promise<StripeToCheck[]> {
     const { scheduler } = this.deps;
     const left: StripeToCheck[] = [];
@@ -185,7 +196,7 @@ export class Scrubber {
     }
   }
 
-  /** Looks after what is owed and what is under suspicion, one stripe after the other. */
+  /** Processes pending folds and suspect stripes, one stripe at a time. */
   private maybeRepair(): void {
     if (this.isMending || this.stopped) return;
     const mend = this.nextSuspect() ?? this.nextOwing();
@@ -242,7 +253,7 @@ function count(findings: readonly Finding[], finding: Finding): number {
   return findings.filter((each) => each === finding).length;
 }
 
-/** @param mended shards of the stripe that were mended when it was looked at before, and are right now. */
+/** @param mended The number of the stripe's shards that were repaired in an earlier check and are correct now. */
 function added(progress: ScrubProgress, findings: readonly Finding[], bytes: number, mended: number): ScrubProgress {
   return {
     ...progress,

@@ -1,7 +1,7 @@
 /**
- * Makes the bytes of one sealed segment out of what has been heard of its stripe: takes them as they are where somebody has them, else
- * solves for them, another subset of the shards after each result whose checksum is wrong (docs/internals/replication.md, I10). Whoever gave a shard to
- * a wrong result is under suspicion.
+ * Reconstructs one sealed segment from the shards received for its stripe. It copies the bytes if a node has them, and
+ * otherwise solves for them, trying another subset of shards after each result with a wrong checksum
+ * (docs/internals/replication.md, I10). Every node that contributed a shard to a wrong result becomes suspect.
  */
 import type { NodeId } from '../../base/ids.js';
 import { errorFields, type Logger } from '../../base/log.js';
@@ -11,40 +11,45 @@ import { hashBytes } from '../../store/segments/byte-hash.js';
 import type { RebuildPriority } from './rebuild-scheduler.js';
 import type { ShardSet } from './shard-set.js';
 
-/** The codec, here or in other threads; threads/codec-pool in a node. All memory of a job is shared memory. */
+/**
+ * Runs the codec on this or other threads; a real node uses threads/codec-pool. All of a job's buffers are shared
+ * memory.
+ */
 export interface RebuildPool {
-  /** Resolves with the checksum of the segment. Rejects with a DcacheError; the target is undefined then. */
+  /**
+   * Resolves with the segment's checksum. Rejects with a DcacheError, in which case the target's content is undefined.
+   */
   run(job: RebuildJob, priority: RebuildPriority): Promise<number>;
 }
 
 export interface SegmentSolverDeps {
   readonly group: number;
-  /** Data positions. */
+  /** The number of data positions. */
   readonly k: number;
   readonly code: { determines(pattern: RebuildPattern): boolean };
   readonly pool: RebuildPool;
   readonly logger: Logger;
-  /** A result was wrong: one of these nodes, of which this one may be one, has a damaged shard of the stripe. */
+  /** Called after a wrong result. One of these nodes, possibly this one, has a damaged shard of the stripe. */
   onWrong(stripe: number, givers: readonly NodeId[]): void;
 }
 
 export interface WantedSegment extends NamedSegment {
-  /** Its own, and its stripe's. */
+  /** The segment's number, which is also that of its stripe. */
   readonly number: number;
   readonly length: number;
 }
 
-/** Bytes that may be the segment, up to its length, and the checksum of these. */
+/** Candidate bytes for the segment, valid up to its length, and their checksum. */
 interface Computed {
   readonly target: Uint8Array;
   readonly checksum: number;
 }
 
-/** What one question has tried. */
+/** The plans tried during one round of shard requests. */
 export class TriedPlans {
-  /** Names of plans whose result was wrong. */
+  /** The names of the plans whose result was wrong. */
   readonly wrong = new Set<string>();
-  /** The codec has failed at a plan, so what was heard may be enough all the same. */
+  /** Whether the codec failed on a plan, in which case the received shards may still be sufficient. */
   hasFailed = false;
   readonly priority: RebuildPriority;
 
@@ -61,9 +66,10 @@ export class SegmentSolver {
   }
 
   /**
-   * The bytes, with the right checksum, in memory of the view; undefined if nothing that has been heard gives them.
-   * @param tried plans that came to nothing; those that come to nothing now are added. One that the codec has failed at is tried
-   *   again with the next call.
+   * Returns the segment's bytes, with a verified checksum, in memory owned by the view. Returns undefined if the shards
+   * received so far do not yield them.
+   * @param tried The plans that have failed, to which new failures are added. A plan on which the codec itself failed
+   *   is retried in the next call.
    */
   async solve(view: ShardSet, wanted: WantedSegment, tried: TriedPlans): Promise<Uint8Array | undefined> {
     const { code, group, logger } = this.deps;

@@ -1,24 +1,27 @@
 /**
- * The buffers of rebuilds: shared memory in the sizes of shards, for what is heard of a stripe and for what is computed of it. They are
- * used again, since shared memory that is dropped would stay for long: V8 does not count it among the garbage that is worth a
- * collection, and every thread that has seen it has to collect its own reference first. One for all groups of a node.
+ * A pool of shard-sized shared-memory buffers for rebuilds, holding both received shards and computed results. Buffers
+ * are reused because dropped shared memory lingers: V8 does not count it when deciding to collect garbage, and every
+ * thread that has seen it must first collect its own reference. All groups of a node share one pool.
  */
 import { assert } from '../../base/assert.js';
 
-/** Kept for the next rebuilds: what a few at a time of the largest segments take (rebuild-scheduler.ts). */
+/**
+ * The maximum size of the idle buffers, which is enough for a few concurrent rebuilds of the largest segments
+ * (rebuild-scheduler.ts).
+ */
 const MAX_IDLE_BYTES = 16 * 1024 * 1024;
 
 export class ShardBuffers {
-  /** By size. */
+  /** The idle buffers by size. */
   private readonly idle = new Map<number, Uint8Array[]>();
   private idleBytesTotal = 0;
 
-  /** Of buffers that wait to be used again. */
+  /** The total size of the idle buffers. */
   get idleBytes(): number {
     return this.idleBytesTotal;
   }
 
-  /** A buffer, with whatever was there before; the caller's until he gives it back. */
+  /** Returns an uninitialized buffer, which the caller owns until it gives it back. */
   take(sizeBytes: number): Uint8Array {
     const buffer = this.idle.get(sizeBytes)?.pop();
     if (buffer === undefined) return new Uint8Array(new SharedArrayBuffer(sizeBytes));
@@ -26,7 +29,7 @@ export class ShardBuffers {
     return buffer;
   }
 
-  /** Takes a buffer back that `take` gave: no job of the codec has it any more, and nobody will look at it. */
+  /** Takes back a buffer obtained from `take`. No codec job or other user may access it any more. */
   giveBack(buffer: Uint8Array): void {
     const sizeBytes = buffer.length;
     assert(

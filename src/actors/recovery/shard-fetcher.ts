@@ -1,9 +1,9 @@
 /**
- * Asks the other nodes of a group for what they have of a stripe, and collects the answers until somebody is content with them. One for
- * each group; whoever asks gives the view that the answers are to be added to.
+ * Requests a stripe's shards from the other nodes of a group, and collects the replies until the caller has enough.
+ * There is one instance per group. The caller supplies the view to which the replies are added.
  *
- * Learners are asked last: the promise never counts on them, but one that came back with its memory may be the only one to have what a
- * damaged segment can be mended with. What they still have may be old, which shows in its checksums.
+ * Learners are asked last. The durability guarantee never relies on them, but one that returned with its memory intact
+ * may be the only node with the data to repair a damaged segment. Their data may be stale, which the checksums reveal.
  */
 import type { NodeId } from '../../base/ids.js';
 import { sameMember, type GroupMember } from '../../cluster/map/cluster-map.js';
@@ -14,22 +14,22 @@ import type { ShardSet } from './shard-set.js';
 
 export interface ShardFetcherDeps {
   readonly group: number;
-  /** Of the node: where what is heard counts. */
+  /** The node's memory accounting, which is charged for received shards. */
   readonly memory: Pick<NodeMemory, 'addBuffer'>;
   readonly scheduler: Scheduler;
   send(to: GroupMember['nodeId'], message: DataMessage): void;
 }
 
-/** The next are asked after this, if those before them have not answered in vain earlier. */
+/** The next wave of nodes is asked after this delay, or sooner if the earlier replies were insufficient. */
 const REST_MS = 50;
-/** A round ends after this: what has been heard may be out of date by then. */
+/** The duration of a round, after which the received shards may be stale. */
 const ROUND_MS = 200;
 
 interface Question {
   readonly view: ShardSet;
-  /** Who has answered, and in which epoch. */
+  /** Called with the member that replied and its epoch. */
   readonly onAnswer: (from: GroupMember, epoch: number) => void;
-  /** Something has arrived, or nothing will. */
+  /** Called when a reply has arrived or no more will. */
   wake: () => void;
 }
 
@@ -49,17 +49,17 @@ export class ShardFetcher {
     return this.stopped;
   }
 
-  /** How many others are in sync. */
+  /** The number of other in-sync members. */
   get members(): number {
     return this.others.length;
   }
 
-  /** Whether everybody who can be asked now is among these. */
+  /** Returns whether `nodeIds` includes every node that can be asked now. */
   isAnsweredBy(nodeIds: ReadonlySet<NodeId>): boolean {
     return [...this.others, ...this.learners].every(({ nodeId }) => nodeIds.has(nodeId));
   }
 
-  /** Who else is in sync, data holders first, and who learns. */
+  /** Sets the other in-sync members, data holders first, and the learners. */
   onMembers(others: readonly GroupMember[], learners: readonly GroupMember[]): void {
     this.others = others;
     this.learners = learners;
@@ -80,11 +80,12 @@ export class ShardFetcher {
   }
 
   /**
-   * One round: asks everybody, and calls `attempt` at once and after every answer until it gives something or the round is over.
-   * Resolves with what it gave; undefined: nothing.
-   * @param onAnswer told of every answer, before `attempt` is called for it.
-   * @param enough so many answers will mostly do: so many are asked first, data holders before others; the other members, and then the learners,
-   *   when these have answered in vain, or are slow. Each answer is a shard that has to be sent and taken in.
+   * Runs one round of shard requests. It calls `attempt` immediately and after every reply, until that returns a result
+   * or the round ends. Resolves with the result, or undefined if there is none.
+   * @param onAnswer Called for every reply, before `attempt`.
+   * @param enough The number of replies that usually suffices. That many nodes are asked first, data holders before
+   *   others. The remaining members, and then the learners, are asked if those replies are insufficient or slow. This
+   *   saves traffic, since each reply carries a shard.
    */
   async ask<Result>(
     stripe: number,

@@ -1,6 +1,6 @@
 /**
- * What has been heard of one stripe while segments of it are rebuilt: copies in shared memory, each in the size of the
- * stripe's shards, as codec jobs want them. Whoever makes one releases it.
+ * Holds the shards received for one stripe while its segments are rebuilt. They are copied into shared memory at the
+ * stripe's shard size, as codec jobs require. The creator of a set must release it.
  */
 import type { NodeId } from '../../base/ids.js';
 import {
@@ -21,28 +21,37 @@ interface Held {
   readonly giver: NodeId;
 }
 type HeldSegment = NamedSegment & Held;
-/** `isCurrent`: of a member in sync, not of a learner, which may have what was released long ago. */
+/**
+ * `isCurrent` means that the shard is from an in-sync member and not from a learner, which may hold data released long
+ * ago.
+ */
 type HeldParity = OfferedParity & Held & { readonly isCurrent: boolean };
 
 export class ShardSet {
-  /** Size of each shard. */
+  /** The size of each shard. */
   readonly shardBytes: number;
   private readonly data: HeldSegment[] = [];
-  /** This node's own first, if it has one. */
+  /** The parity shards, with this node's own first if it has one. */
   private readonly parities: HeldParity[] = [];
   private readonly buffers: ShardBuffers;
-  /** Everything that was taken of them. */
+  /** All buffers taken from `buffers`. */
   private taken: Uint8Array[] = [];
   private hasNews = false;
 
-  /** @param own of this node, `self`. Copied. @param buffers where the copies and results are. */
+  /**
+   * @param own The shards of this node, `self`. They are copied.
+   * @param buffers The pool for the copies and results.
+   */
   constructor(shardBytes: number, own: Shards, self: NodeId, buffers: ShardBuffers) {
     this.shardBytes = shardBytes;
     this.buffers = buffers;
     this.add(own, self);
   }
 
-  /** What there is to plan with: what learners have last, since the first parity shard says which segments lie in the stripe. */
+  /**
+   * The shards available for planning. Those of learners come last, because the first parity shard determines which
+   * segments are in the stripe.
+   */
   get offers(): Offers {
     const [current, others] = [true, false].map((isCurrent) =>
       this.parities.filter((parity) => parity.isCurrent === isCurrent),
@@ -50,12 +59,15 @@ export class ShardSet {
     return { parities: [...(current ?? []), ...(others ?? [])], data: [...this.data] };
   }
 
-  /** What is folded in at members in sync. */
+  /** The segments that in-sync members have folded in. */
   get recorded(): readonly NamedSegment[] {
     return this.parities.filter(({ isCurrent }) => isCurrent).flatMap(({ contributions }) => contributions);
   }
 
-  /** Copied. What cannot be of this stripe is left out. @param isCurrent whether the giver is in sync */
+  /**
+   * Copies the shards into the set, ignoring any that cannot belong to this stripe.
+   * @param isCurrent Whether the sender is in sync.
+   */
   add({ data, parity }: Shards, giver: NodeId, isCurrent = true): void {
     this.addData(data, giver);
     const isUsable = parity !== null && parity.bytes.length <= this.shardBytes;
@@ -65,26 +77,29 @@ export class ShardSet {
     this.hasNews = true;
   }
 
-  /** Gives all memory back: no job is under way, and nobody looks at the bytes of the view or of a result any more. */
+  /**
+   * Returns all memory to the pool. No job may be running, and the bytes of the view and its results must not be used
+   * afterwards.
+   */
   release(): void {
     for (const buffer of this.taken) this.buffers.giveBack(buffer);
     this.taken = [];
     this.data.length = this.parities.length = 0;
   }
 
-  /** Whether something has come since the last call. */
+  /** Returns whether a shard has arrived since the last call. */
   takeNews(): boolean {
     const { hasNews } = this;
     this.hasNews = false;
     return hasNews;
   }
 
-  /** A segment as somebody has it raw. Borrowed. */
+  /** Returns the raw bytes of a segment if some node has supplied them. They are borrowed. */
   bytesOf(wanted: NamedSegment): Uint8Array | undefined {
     return this.data.find((held) => sameSegment(held, wanted))?.bytes;
   }
 
-  /** The job for a plan that was made from `offers`. Its result will be in memory of the view. */
+  /** Builds the job for a plan made from `offers`. Its result is stored in memory owned by the view. */
   job(
     plan: Extract<RebuildPlan, { type: 'solve' }>,
     { position, length }: { readonly position: number; readonly length: number },
@@ -100,7 +115,7 @@ export class ShardSet {
     return { data, parities, position, target: this.take(), length };
   }
 
-  /** Who gave the shards that a plan made from `offers` takes. */
+  /** Returns the nodes that supplied the shards used by a plan made from `offers`. */
   giversOf(plan: RebuildPlan, wanted: NamedSegment): NodeId[] {
     const segments = plan.type === 'copy' ? [wanted] : plan.data;
     const parities = plan.type === 'copy' ? [] : plan.parities;

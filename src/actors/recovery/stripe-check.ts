@@ -1,11 +1,12 @@
 /**
- * Checks what this node holds of one stripe, and mends what is wrong (docs/internals/replication.md, scrub): sealed segments by their checksums,
- * its own parity shard against the segments that it records.
+ * Checks and repairs this node's shards of one stripe (docs/internals/replication.md, scrub). Sealed segments are
+ * verified by their checksums, and the local parity shard against the segments that it records.
  *
- * A wrong segment is dropped at once, so that nobody is answered from it, and rebuilt from the others. A parity shard is computed anew
- * from the bytes of everything that it records, fetched or solved for, each with the right checksum; it is compared in the turn in
- * which its contributions are still those, and a wrong one is begun anew from the same bytes in that turn. Segments that a shard
- * owes are folded in by `refold`, in the same way. One for each group, owned by Recovery.
+ * A corrupt segment is dropped immediately, so that no reply is served from it, and is rebuilt from the other nodes. A
+ * parity shard is recomputed from all the segments that it records, each fetched or reconstructed and verified by its
+ * checksum. The comparison happens in an event-loop iteration in which the shard's contributions are still the same,
+ * and a corrupt shard is recreated from the same bytes in that iteration. `refold` folds in the segments that a shard
+ * owes in the same way. Recovery owns one instance per group.
  */
 import { asDcacheError } from '../../base/errors.js';
 import { bytesEqual } from '../../base/bytes.js';
@@ -26,40 +27,40 @@ import { ShardSet } from './shard-set.js';
 export interface StripeCheckDeps {
   readonly self: NodeId;
   readonly group: number;
-  /** Data positions. */
+  /** The number of data positions. */
   readonly k: number;
   readonly replica: Pick<Replica, 'state' | 'shardsOf' | 'parity' | 'isInSync' | 'primary' | 'resetShard'>;
-  /** Of the group's code. */
+  /** The codec of the group's erasure code. */
   readonly codec: { fold(position: number, segment: Uint8Array, parityIndex: number, shard: Uint8Array): void };
   readonly questions: Pick<ShardFetcher, 'ask'>;
   readonly solver: Pick<SegmentSolver, 'solve'>;
   readonly rebuilder: SegmentRebuilder;
   readonly buffers: ShardBuffers;
-  /** Shared with rebuilds: there is memory for few at a time. */
+  /** The scheduler shared with rebuilds, since memory suffices for only a few at a time. */
   readonly turns: Pick<RebuildScheduler, 'run'>;
   readonly logger: Logger;
 }
 
 /**
- * What came of a shard: `right`; `mended`, it was wrong; `unmended`, it is wrong, or missing, and cannot be rebuilt now; `unchecked`,
- * too little is at hand to say.
+ * The result for one shard: `right`; `mended`, if it was corrupt and is repaired; `unmended`, if it is corrupt or
+ * missing and cannot be rebuilt now; `unchecked`, if too little data is available to tell.
  */
 export type Finding = 'right' | 'mended' | 'unmended' | 'unchecked';
 
 export interface StripeFindings {
-  /** One for each shard that this node holds of the stripe. */
+  /** One finding for each of this node's shards of the stripe. */
   readonly findings: readonly Finding[];
-  /** Bytes that were read for it. */
+  /** The bytes read for the check. */
   readonly bytes: number;
 }
 
 interface Gathered {
-  /** By position; those that could not be had are left out. */
+  /** The segments by position, omitting those that could not be obtained. */
   readonly segments: ReadonlyMap<number, Uint8Array>;
   readonly hadWrongResults: boolean;
 }
 
-/** A shard whose contributions change while it is looked at is looked at again so often. */
+/** The maximum number of attempts for a shard whose contributions change during the check. */
 const MAX_LOOKS = 4;
 
 export class StripeCheck {
@@ -69,7 +70,10 @@ export class StripeCheck {
     this.deps = deps;
   }
 
-  /** Numbers of the stripes of which this node holds something that can be checked, ascending; none while it is not in sync. */
+  /**
+   * Returns the numbers of the stripes in which this node holds something to check, in ascending order. There are none
+   * while it is not in sync.
+   */
   stripes(): number[] {
     const { replica, k } = this.deps;
     if (!replica.isInSync) return [];
@@ -101,7 +105,10 @@ export class StripeCheck {
     return { findings, bytes };
   }
 
-  /** Folds what the shard of `stripe` owes into it, as far as its bytes can be had now. Resolves with how many bytes it was. */
+  /**
+   * Folds in the segments that the shard of `stripe` owes, as far as they are available now. Resolves with the number
+   * of bytes folded.
+   */
   async refold(stripe: number): Promise<number> {
     const { replica } = this.deps;
     const owed = (replica.parity?.owed() ?? []).filter(({ number }) => number === stripe);
@@ -116,7 +123,7 @@ export class StripeCheck {
     });
   }
 
-  /** Whether it is a sealed segment that is this node's to keep, or that it keeps raw though it has folded it. */
+  /** Returns whether the segment is sealed and this node either owns it or keeps it raw although it has folded it. */
   private isKept(position: number, { number, state, checksum, isRaw }: Segment): boolean {
     const { replica } = this.deps;
     if (state !== 'sealed' || replica.primary(position) === undefined) return false;
@@ -163,7 +170,7 @@ export class StripeCheck {
     return 'unchecked';
   }
 
-  /** @param contributions of the shard at this moment */
+  /** @param contributions The shard's current contributions. */
   private judge(
     stripe: number,
     parity: ParityShards,
@@ -184,7 +191,8 @@ export class StripeCheck {
   }
 
   /**
-   * Fetches these segments of the stripe in one round of questions, and lends them to `use`. Resolves with what that returns.
+   * Fetches the wanted segments of the stripe in one round of requests and lends them to `use`. Resolves with its
+   * result.
    */
   private async gather<Result>(
     stripe: number,

@@ -1,22 +1,26 @@
 /**
- * When what has been gathered leaves: log entries, frames, replies. A busy thread sends once a turn of its event loop, for all that its sockets have brought.
- * Where one thing is asked at a time nothing else comes, and that second call from the loop costs as much as the work. So a thread that has waited in vain
- * a few times sends at the end of each read, and now and then waits again to see whether it is still so.
+ * Decides when batched output (log entries, frames, replies) is flushed. A busy thread flushes once per event-loop
+ * iteration, for everything that its sockets have delivered. With one request at a time nothing else arrives, and the
+ * extra callback from the event loop costs as much as the work itself. A thread that has waited in vain a few times
+ * therefore flushes at the end of each read, and occasionally waits again to check whether the load has changed.
  */
 
-/** Turns in a row that have brought one read. */
+/** The number of consecutive iterations with a single read after which the thread flushes immediately. */
 const LONE_TURNS = 3;
-/** Until it waits again. */
+/** The number of reads flushed immediately before the thread tries waiting again. */
 const READS_AT_ONCE = 32;
-/** A task may add the next, as a group's step adds the writing of its frames; what goes on for longer lets others have their turn. */
+/**
+ * The maximum rounds of tasks per run. A task may add another, as a group's step adds the writing of its frames, but
+ * longer chains yield to the event loop.
+ */
 const ROUNDS = 4;
 
 export class FlushPolicy {
   private readonly nextIteration: (task: () => void) => void;
   private tasks: (() => void)[] = [];
-  /** Who will run the tasks. */
+  /** What will trigger the tasks. */
   private runner: 'nobody' | 'read' | 'turn' = 'nobody';
-  /** Further reads since the turn's end was asked for. */
+  /** The number of further reads since the flush was scheduled for the end of the event-loop iteration. */
   private gathered = 0;
   private loneIterations = 0;
   private readsAtOnce = 0;
@@ -30,7 +34,10 @@ export class FlushPolicy {
     if (this.runner === 'nobody') this.wait();
   }
 
-  /** `take` handles what a socket or a port has brought. Called by the event loop, so that nobody is in the middle of anything. */
+  /**
+   * Runs `take` on input from a socket or port. It must be called directly by the event loop, so that no other code is
+   * in mid-operation.
+   */
   read<Input>(take: (input: Input) => void, input: Input): void {
     if (this.runner !== 'nobody' || this.readsAtOnce === 0) {
       this.gathered++;
@@ -71,8 +78,11 @@ export class FlushPolicy {
   }
 }
 
-/** As it was when the program was loaded: test frameworks of the library's users put one in its place that stands still. */
+/**
+ * The `setImmediate` captured at load time, because the test frameworks of library users replace it with a fake timer
+ * that never fires.
+ */
 const { setImmediate } = globalThis;
 
-/** Of this thread. */
+/** This thread's flush policy. */
 export const gathering = new FlushPolicy((task) => void setImmediate(task));

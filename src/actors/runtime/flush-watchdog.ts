@@ -1,16 +1,20 @@
 /**
- * Notices a disk that hangs instead of returning an error (docs/internals/replication.md, I38). Pure: it is told of flushes and of the time.
+ * Detects a disk that hangs instead of returning an error (docs/internals/replication.md, I38). It is pure: flushes and
+ * the time are passed in.
  *
- * After an overdue flush the disk is on probation until another flush completes in time. Otherwise a disk that is always too slow
- * would take its node in and out of its groups for ever.
+ * After an overdue flush the disk is on probation until another flush completes in time. Otherwise a disk that is
+ * always too slow would take its node in and out of its groups forever.
  */
 
-/** A write is allowed one more millisecond for each so many bytes. */
+/** A write is allowed one extra millisecond per this many bytes. */
 const BYTES_PER_MS = 32 * 1024;
-/** One check counts for at most this share of the limit, because a stalled event loop may not have heard of the completion yet. */
+/**
+ * One check counts for at most this share of the limit, because a stalled event loop may not have processed the
+ * completion yet.
+ */
 const MAX_SHARE_PER_CHECK = 0.25;
 
-/** A write to the disk that has been started. It is recognised by its identity. */
+/** A disk write that has been started. It is recognized by object identity. */
 export interface OutstandingWrite {
   readonly bytes: number;
 }

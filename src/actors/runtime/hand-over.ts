@@ -1,23 +1,25 @@
 /**
- * Buffers that change owner instead of being copied. A mark on the value, because the value passes through code that
- * does not know what is inside; it costs nothing within one thread, where values are passed as they are.
+ * Marks buffers that are transferred between threads instead of copied. The mark is attached to the value, because the
+ * value passes through code that does not know its contents. It costs nothing within one thread, where values are
+ * passed by reference.
  */
 
-/** Below this a copy between threads costs less than to hand memory over. */
+/** Below this size, copying between threads is cheaper than a transfer. */
 export const HANDED_OVER_BYTES = 32 * 1024;
 
 const buffersOf = new WeakMap<object, readonly ArrayBuffer[]>();
 
 /**
- * Marks an argument, answer or event: on its way to another thread `buffers` are moved, and the sender's views of them
- * become empty. Returns `value` itself. The buffers must not belong to Node's buffer pool (`Buffer.alloc*Unsafe`, `from`).
+ * Marks an argument, reply or event so that `buffers` are transferred when it is sent to another thread, which empties
+ * the sender's views of them. Returns `value` itself. The buffers must not belong to Node's buffer pool
+ * (`Buffer.alloc*Unsafe`, `from`).
  */
 export function handOver<T extends object>(value: T, buffers: readonly ArrayBuffer[]): T {
   buffersOf.set(value, buffers);
   return value;
 }
 
-/** The buffers marked on the given values, each once. */
+/** Returns the buffers marked on the given values, without duplicates. */
 export function handedOver(values: readonly unknown[]): ArrayBuffer[] {
   let found: Set<ArrayBuffer> | undefined;
   for (const value of values) {

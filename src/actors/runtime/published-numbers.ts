@@ -1,24 +1,27 @@
 /**
- * A few named numbers that one thread publishes as a group and others read without a hop: lease end, map index, commit
- * index. A reader sees all values of one `publish` or none of them.
+ * A small group of named numbers (lease end, map index, commit index) that one thread publishes in shared memory and
+ * others read without messaging. A reader sees either all values of one `publish` or none of them.
  *
- * Two slots take turns, so that a reader is never held up by a writer that was paused half-way: publication s lies in slot
- * s mod 2, and the writer touches that slot again only after publication s + 1 is out. A reader that still finds s after it
- * has read the slot has therefore read s. All accesses are Atomics, which are sequentially consistent; a double travels as
- * two 32-bit halves, since there are no Atomics on doubles and a BigInt would be an object per read. An overtaken reader starts
- * again, so this is for numbers that are published every few microseconds at most.
+ * Two slots alternate, so that a reader is never blocked by a writer that was paused midway. Publication s is in slot s
+ * mod 2, and the writer touches that slot again only after publication s + 1 is out. A reader that still finds s after
+ * reading the slot has therefore read s. All accesses use Atomics, which are sequentially consistent. A double is
+ * stored as two 32-bit halves, since Atomics do not support doubles and a BigInt would allocate on every read. A reader
+ * that is overtaken retries, so this suits numbers that are published at most every few microseconds.
  */
 import { assert } from '../../base/assert.js';
 
 const HALVES = 2;
 const SLOTS = 2;
-/** The number of the latest publication, modulo 2^32, lies before the slots. */
+/** The cell before the slots, which holds the number of the latest publication modulo 2^32. */
 const SEQUENCE = 0;
 const SLOTS_START = 1;
 
 export type Numbers<Name extends string> = Readonly<Record<Name, number>>;
 
-/** Memory for one group, all values 0. Share it with the writer and the readers; `names` must be equal everywhere. */
+/**
+ * Allocates the memory for one group, with all values 0. Share it with the writer and the readers, which must all use
+ * the same `names`.
+ */
 export function newPublishedNumbers(names: readonly string[]): SharedArrayBuffer {
   assert(names.length > 0 && new Set(names).size === names.length, 'published numbers have names of their own');
   return new SharedArrayBuffer(bytesFor(names));
@@ -57,13 +60,13 @@ export class NumbersWriter<Name extends string> {
   }
 }
 
-/** One of any number of readers. */
+/** A reader of a group. There may be any number of them. */
 export class NumbersReader<Name extends string> {
   private readonly names: readonly Name[];
   private readonly cells: Int32Array;
   private readonly double = new Float64Array(1);
   private readonly halves = new Int32Array(this.double.buffer);
-  /** What was read last, and the publication that it was. */
+  /** The values last read and the sequence number of their publication. */
   private latest: { readonly sequence: number; readonly numbers: Numbers<Name> } | undefined;
 
   constructor(memory: SharedArrayBuffer, names: readonly Name[]) {
@@ -72,7 +75,10 @@ export class NumbersReader<Name extends string> {
     this.cells = new Int32Array(memory);
   }
 
-  /** The latest group. The same object as long as nothing new is published, so asking often costs one atomic load. */
+  /**
+   * Returns the latest values. The result is the same object until something new is published, so a repeated call costs
+   * one atomic load.
+   */
   read(): Numbers<Name> {
     for (;;) {
       const sequence = Atomics.load(this.cells, SEQUENCE);

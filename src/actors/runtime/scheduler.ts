@@ -1,34 +1,41 @@
 /**
- * When actors get their turn, and what time it is. Injected, so that a simulator can run local actors on virtual time from one queue.
+ * Schedules the tasks of actors and provides the time. It is injected, so that a simulator can run local actors on
+ * virtual time from one queue.
  */
 import { gathering } from './flush-policy.js';
 
 export interface Scheduler {
-  /** Runs `task` in this turn of the event loop, after the code that is running now. */
+  /** Runs `task` in this event-loop iteration, after the currently running code. */
   soon(task: () => void): void;
-  /** Runs `task` after the I/O that is waiting has had its turn. */
+  /** Runs `task` after pending I/O has been handled. */
   nextIteration(task: () => void): void;
-  /** Runs `task`, which sends what has been gathered, when nothing more is to be expected: by the next turn, and never within its caller. */
+  /**
+   * Runs `task`, which sends batched output, when no more input is expected: by the next event-loop iteration, and
+   * never synchronously.
+   */
   whenGathered(task: () => void): void;
-  /** Runs `task` after `delayMs`. Returns what takes it back. */
+  /** Runs `task` after `delayMs`. Returns a function that cancels it. */
   after(delayMs: number, task: () => void): () => void;
-  /** Monotonic, in ms, from an arbitrary zero, which all threads of a process share: one may publish a time to another. */
+  /**
+   * Returns monotonic time in ms. All threads of a process share its arbitrary origin, so one thread may publish a time
+   * to another.
+   */
   nowMs(): number;
 }
 
 /**
- * How long until the next multiple of `periodMs`; after at least half of it, so at most one and a half. What keeps to that wakes an idle
- * thread at the same moments as all else that does.
+ * Returns the time until the next multiple of `periodMs` that is at least half a period away, and so at most one and a
+ * half periods. Timers aligned in this way wake an idle thread at the same moments.
  */
 export function untilNext(periodMs: number, nowMs: number): number {
   const leftMs = periodMs - (nowMs % periodMs);
   return leftMs < periodMs / 2 ? leftMs + periodMs : leftMs;
 }
 
-/** `process` is a getter of the global object, and slow to look into. */
+/** Cached because `process` is a getter on the global object and is slow to access. */
 const { hrtime } = process;
 
-/** The event loop of this thread. */
+/** The scheduler backed by this thread's event loop. */
 export const eventLoopScheduler: Scheduler = {
   soon: (task) => queueMicrotask(task),
   nextIteration: (task) => void setImmediate(task),
@@ -44,7 +51,7 @@ export const eventLoopScheduler: Scheduler = {
   },
 };
 
-/** All that runs by it is run by `guard`. */
+/** Returns a scheduler that runs every task through `guard`. */
 export function guardedScheduler(scheduler: Scheduler, guard: (task: () => void) => void): Scheduler {
   const guarded = (task: () => void) => (): void => guard(task);
   return {

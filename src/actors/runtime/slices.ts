@@ -1,14 +1,15 @@
 /**
- * Work that may wait, of all who share a thread: a slice of it now and then, however many have some. Requests, messages and the lease come between.
- * What takes long is to be added piece by piece.
+ * Runs the deferrable work of everything on a thread in occasional time slices, however many components have some.
+ * Requests, messages and lease renewals run between slices. Long work must be added in small pieces.
  */
 import type { Scheduler } from './scheduler.js';
 
-/** So much longer a request may take for it. Each piece is to be much shorter. */
+/** The length of a slice, which is the latency that it may add to a request. Each piece must be much shorter. */
 const SLICE_MS = 4;
 /**
- * After a slice the thread rests for so many times as long. Several nodes of a machine may clear away at once, and every request passes a few of them:
- * where processors are short a slice takes longer, and so does the rest.
+ * After a slice, deferrable work pauses for this multiple of the slice's duration. Several nodes on one machine may be
+ * cleaning up at the same time, and every request passes through a few of them. When CPU is scarce, a slice takes
+ * longer, and so does the pause.
  */
 const REST = 2;
 
@@ -22,7 +23,7 @@ export class Slices {
     this.scheduler = scheduler;
   }
 
-  /** Runs `piece` in one of the next slices, behind all that was added before. */
+  /** Runs `piece` in an upcoming slice, after all pieces added earlier. */
   add(piece: () => void): void {
     this.waiting.push(piece);
     this.plan();

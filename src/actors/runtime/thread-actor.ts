@@ -1,8 +1,8 @@
 /**
- * The owner's side of an actor in a thread of its own: admits messages, remembers who waits for an answer, and says so when the actor
- * has failed. Calls go through Comlink, which never settles those whose thread is gone. So this keeps a list of them, and every way in
- * which a thread can end comes to `onEnded`. What was not answered by then is rejected with OUTCOME_UNKNOWN: nobody can tell which of
- * the messages the thread had handled.
+ * The owner's side of an actor that runs in its own thread. It admits messages, tracks the callers that await a reply,
+ * and reports the actor's failure. Calls go through Comlink, which never settles a call whose thread is gone. This
+ * class therefore keeps a list of calls, and every way in which a thread can exit leads to `onEnded`. Calls still
+ * unanswered then are rejected with OUTCOME_UNKNOWN, because it is unknown which messages the thread had handled.
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { type Remote, transfer, wrap } from 'comlink';
@@ -23,27 +23,30 @@ import {
 import { decodeError } from './wire-error.js';
 
 export interface ThreadActorDeps<Options, Event> {
-  /** For the thread's name, messages and logs. */
+  /** The name used for the thread, in error messages and in logs. */
   readonly name: string;
-  /** Compiled module that calls `runActorThread` with the factory. */
+  /** The compiled module that calls `runActorThread` with the factory. */
   readonly entry: URL;
-  /** Plain data (SharedArrayBuffers stay shared); handed to the factory. */
+  /** Plain data passed to the factory. SharedArrayBuffers stay shared. */
   readonly options: Options;
-  /** Bytes that a message holds while it waits; 0 if left out. */
+  /** Returns the bytes that a queued message occupies. Defaults to 0. */
   readonly weigh?: (method: string, args: readonly unknown[]) => number;
-  /** Bounds on accepted and not yet answered messages; those of LIMITS if left out. */
+  /** The limits on accepted but unanswered messages. They default to the values in LIMITS. */
   readonly maxMessages?: number;
   readonly maxBytes?: number;
-  /** How long a stop waits for messages under way before it gives them up, in ms. */
+  /** How long a stop waits for messages in flight before abandoning them, in ms. */
   readonly drainMs: number;
-  /** How long its thread may take to end then. */
+  /** How long the thread may then take to exit. */
   readonly endMs: number;
   readonly onEvents?: (events: readonly Event[]) => void;
-  /** The actor has failed, or its thread has died. Called once, and not while it is being stopped. */
+  /**
+   * Called when the actor has failed or its thread has died. It is called once, and not while the actor is being
+   * stopped.
+   */
   readonly onFailure: (error: DcacheError) => void;
   /**
-   * The thread was to end, and has not within `endMs`: it is in the middle of something that cannot be interrupted, and may be for ever, like
-   * lmdb within a transaction. The process would wait for it.
+   * Called when the thread has not exited within `endMs`. It is in an uninterruptible operation that may never finish,
+   * such as an lmdb transaction, and the process would wait for it.
    */
   readonly onStuck: () => void;
 }
@@ -55,12 +58,13 @@ interface Call {
 }
 
 /**
- * What an actor's thread makes and forgets lives for a turn or two, so that little of it is left whenever the thread collects: more room,
- * which would be V8's 48 MiB, would only stay resident. Three semi-spaces make a young generation.
+ * The young generation size of an actor's thread. Its garbage lives for an event-loop iteration or two, so little
+ * survives a collection, and V8's default of 48 MiB would only stay resident. A young generation consists of three
+ * semi-spaces.
  */
 const YOUNG_GENERATION_MIB = 3;
 
-/** Of what is told: so little may stay in the mailbox's books, though it has been taken. */
+/** This many one-way messages, and this many bytes, may remain charged to the mailbox after they have been handled. */
 const PATIENT_MESSAGES = 8;
 const PATIENT_BYTES = 64 * 1024;
 
@@ -71,16 +75,16 @@ export class ThreadActor<A, Event = never> {
   private readonly worker: Worker;
   private readonly port: MessagePort;
   private readonly host: Remote<ThreadHost>;
-  /** Sent and not answered. */
+  /** The calls that have been sent and not yet answered. */
   private readonly pending = new Set<Call>();
-  /** Told and not known to be taken, oldest first. */
+  /** The one-way messages not yet known to be handled, oldest first. */
   private readonly told: { readonly weight: number; readonly onTaken: (() => void) | undefined }[] = [];
   private state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed' = 'starting';
-  /** Settle the wait of `start`, and later that of `stop`. */
+  /** These callbacks settle the promise of `start`, and later that of `stop`. */
   private onReady: () => void = () => undefined;
   private onEndedEarly: (error: Error) => void = () => undefined;
   private stopped: Promise<void> | undefined;
-  /** The end of the thread, once it has been asked for. */
+  /** Settles when the thread has exited, once termination has been requested. */
   private ended: Promise<unknown> = Promise.resolve();
 
   private constructor(deps: ThreadActorDeps<unknown, Event>) {
@@ -101,7 +105,8 @@ export class ThreadActor<A, Event = never> {
   }
 
   /**
-   * Resolves when the actor has been made in its thread, rejects with the factory's error, code included, when it cannot be.
+   * Resolves when the actor has been created in its thread. If creation fails, rejects with the factory's error,
+   * including its code.
    */
   static async start<A, Options, Event = never>(deps: ThreadActorDeps<Options, Event>): Promise<ThreadActor<A, Event>> {
     const actor = new ThreadActor<A, Event>(deps);
@@ -119,8 +124,9 @@ export class ThreadActor<A, Event = never> {
   }
 
   /**
-   * A message that has no answer, at a third of the cost of a call. What the actor throws at it is its failure, and so is a full mailbox. That it was taken
-   * is learnt with the next events, or at once where many or large ones wait. Nothing happens once the actor does not run.
+   * Sends a one-way message, at a third of the cost of a call. An exception from its handler fails the actor, and so
+   * does a full mailbox. The acknowledgement arrives with the next events, or immediately if many or large messages are
+   * waiting. Does nothing once the actor is not running.
    */
   tell<Method extends keyof A & string>(
     method: Method,
@@ -138,7 +144,10 @@ export class ThreadActor<A, Event = never> {
     }
   }
 
-  /** Accepted and not yet answered; what was told counts once word of it is awaited. */
+  /**
+   * Returns the number of accepted but unanswered messages. One-way messages count only once their acknowledgement is
+   * awaited.
+   */
   pendingMessages(): number {
     return this.mailbox.pendingMessages - (this.told.length < PATIENT_MESSAGES ? this.told.length : 0);
   }
@@ -148,8 +157,9 @@ export class ThreadActor<A, Event = never> {
   }
 
   /**
-   * Accepts nothing more (SHUTTING_DOWN), lets what was accepted finish, disposes of the actor, ends its thread. What is not
-   * answered by then is rejected with OUTCOME_UNKNOWN. Idempotent. Rejects when `dispose` throws, after the thread has ended.
+   * Refuses new messages (SHUTTING_DOWN), lets accepted ones finish, disposes of the actor, and terminates its thread.
+   * Calls still unanswered then are rejected with OUTCOME_UNKNOWN. Idempotent. If `dispose` throws, it rejects after
+   * the thread has exited.
    */
   stop(): Promise<void> {
     this.stopped ??= this.disposeAndEnd();
@@ -171,14 +181,14 @@ export class ThreadActor<A, Event = never> {
     });
   }
 
-  /** @returns false when the call has been rejected already. */
+  /** @returns false if the call has already been rejected. */
   private close(call: Call): boolean {
     if (!this.pending.delete(call)) return false;
     this.mailbox.release(call.weight);
     return true;
   }
 
-  /** Rejects with what the actor refuses with. */
+  /** Rejects with the actor's error if the actor refuses the call. */
   private async ask(method: string, send: () => Promise<Reply>): Promise<unknown> {
     let reply: Reply;
     try {
@@ -212,7 +222,7 @@ export class ThreadActor<A, Event = never> {
     }
   }
 
-  /** What the thread sent before it ended counts, though the news of its end is faster than its port. */
+  /** Drains the messages that the thread sent before it exited, because the exit event can overtake them. */
   private afterLastMessages(error: unknown): void {
     if (this.state === 'stopped' || this.state === 'failed') return;
     const { port } = this;
@@ -222,7 +232,7 @@ export class ThreadActor<A, Event = never> {
     setImmediate(() => this.onEnded(error)); // Comlink's promises are settled by then
   }
 
-  /** The actor has failed, or its thread is gone. */
+  /** Called when the actor has failed or its thread has exited. */
   private onEnded(cause: unknown): void {
     const { state, deps } = this;
     if (state === 'starting' || state === 'stopping') {
@@ -271,7 +281,10 @@ export class ThreadActor<A, Event = never> {
   }
 }
 
-/** Any string names a message. `then` is left out so that a ref can be the result of an async function. */
+/**
+ * Creates a proxy on which any property name is a message. `then` is excluded, so that a ref can be the result of an
+ * async function.
+ */
 function refTo<A>(call: (method: string, args: readonly unknown[]) => Promise<unknown>): ActorRef<A> {
   const target: object = {};
   return new Proxy(target, {
@@ -282,27 +295,30 @@ function refTo<A>(call: (method: string, args: readonly unknown[]) => Promise<un
   }) as ActorRef<A>; // the one place where names meet types: the compiler checks every use of the ref instead
 }
 
-/** An exception that nobody caught in the thread. Node carries its properties over, but not its class. */
+/**
+ * Restores the class of an exception that was uncaught in the thread. Node carries over its properties, but not its
+ * class.
+ */
 function asThrown(error: unknown): unknown {
   if (!(error instanceof Error) || !('code' in error) || error.name !== 'DcacheError') return error;
   const { code, message } = error;
   return typeof code === 'string' && isErrorCode(code) ? new DcacheError(code, message, { cause: error }) : error;
 }
 
-/** Counted for each message beside its payload: its objects, promise and queue entry. */
+/** The bytes counted per message in addition to its payload, for its objects, promise and queue entry. */
 const MESSAGE_OVERHEAD_BYTES = 128;
 
 /**
- * Admission to an actor: how many messages, of how many bytes, are accepted and not yet answered. A message is either
- * refused at once or certain of an answer. The queue itself is that of the port to the actor's thread.
+ * Admission control for an actor, which bounds the number and bytes of accepted but unanswered messages. A message is
+ * either refused immediately or guaranteed a reply. The queue itself is that of the port to the actor's thread.
  */
 export class Mailbox {
   private readonly actor: string;
   private readonly maxMessages: number;
   private readonly maxBytes: number;
-  /** 0 <= messages <= maxMessages. */
+  /** Invariant: 0 <= messages <= maxMessages. */
   private messages = 0;
-  /** Sum of the weights of those messages; 0 <= bytes <= maxBytes. */
+  /** The total weight of the admitted messages. Invariant: 0 <= bytes <= maxBytes. */
   private bytes = 0;
 
   constructor(actor: string, maxMessages: number, maxBytes: number) {
@@ -314,8 +330,8 @@ export class Mailbox {
   }
 
   /**
-   * Takes a message in and returns the weight to give back to `release`.
-   * @throws DcacheError OVERLOADED when it does not fit
+   * Admits a message and returns the weight to pass to `release`.
+   * @throws DcacheError OVERLOADED if it does not fit.
    */
   admit(payloadBytes: number): number {
     const weight = payloadBytes + MESSAGE_OVERHEAD_BYTES;

@@ -1,10 +1,12 @@
 /**
- * The inside of an actor's thread, and what goes over the port to its owner (thread-actor.ts). An entry file of two lines calls it:
+ * Hosts an actor inside its thread, and defines the messages on the port to its owner (thread-actor.ts). A two-line
+ * entry file calls it:
  *
  *   import { runActorThread } from './runtime/thread-host.js';
  *   runActorThread(createControlActor);
  *
- * Exceptions outside messages are not caught here: they end the thread, and its owner learns of them from the worker.
+ * Exceptions outside message handlers are not caught here. They terminate the thread, and the owner learns of them from
+ * the worker.
  */
 import { type Endpoint, expose, transfer } from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
@@ -18,7 +20,7 @@ import { gathering } from './flush-policy.js';
 import { handedOver } from './hand-over.js';
 import { encodeError, type WireError } from './wire-error.js';
 
-/** `workerData` of an actor's thread. */
+/** The `workerData` of an actor's thread. */
 export interface ThreadStart {
   readonly port: MessagePort;
   readonly options: unknown;
@@ -26,26 +28,26 @@ export interface ThreadStart {
 
 export type Reply =
   | { readonly type: 'answer'; readonly value: unknown }
-  /** The actor threw a DcacheError that is an answer: "no". */
+  /** The actor threw a DcacheError to refuse the call. */
   | { readonly type: 'refusal'; readonly error: WireError };
 
-/** What the thread exposes through Comlink. */
+/** The interface that the thread exposes through Comlink. */
 export interface ThreadHost {
-  /** Never settles when the actor fails: its owner is told by a post. */
+  /** Delivers a message. It never settles if the actor fails; the owner is notified by a post instead. */
   deliver(method: string, args: readonly unknown[]): Promise<Reply>;
-  /** After the last message. Rejects with what `dispose` throws. */
+  /** Disposes of the actor after the last message. Rejects with the error that the actor's `dispose` throws. */
   dispose(): Promise<Reply>;
 }
 
-/** Sent one way, on the same port as the replies, so that events keep their place before them. */
+/** A one-way message to the owner. It uses the same port as the replies, so that events stay ahead of them. */
 export type ThreadPost =
   | { readonly post: 'ready' }
-  /** `taken`: how many more of what was told have been handled. */
+  /** `taken` is the number of one-way messages handled since the last post. */
   | { readonly post: 'events'; readonly events: readonly unknown[]; readonly taken: number }
-  /** The actor has failed, or could not be made. */
+  /** The actor has failed or could not be constructed. */
   | { readonly post: 'failed'; readonly error: WireError };
 
-/** A message without an answer, on the same port as calls, so that both keep their order. */
+/** A one-way message to the actor. It uses the same port as calls, so that both stay in order. */
 export type Told = readonly [method: string, argument: unknown, isAwaited: boolean];
 
 export function isThreadPost(message: unknown): message is ThreadPost {
@@ -53,10 +55,11 @@ export function isThreadPost(message: unknown): message is ThreadPost {
 }
 
 /**
- * Makes the actor in this thread and serves it to the owner. `Options` is what the owner gave to `ThreadActor.start`.
- *
- * @param hangUp closes what requests come in by. Called when the actor has failed, before the owner learns of it and ends the thread: Node
- *   aborts the whole process where a thread is ended while an HTTP/2 request arrives in it.
+ * Creates the actor in this thread and serves it to the owner. `Options` is what the owner passed to
+ * `ThreadActor.start`.
+ * @param hangUp Closes the listeners. It is called when the actor has failed, before the owner learns of that and
+ *   terminates the thread, because Node aborts the whole process if a thread is terminated while an HTTP/2 request is
+ *   arriving in it.
  */
 export function runActorThread<A extends object, Options, Event = never>(
   factory: ActorFactory<A, Options, Event>,
@@ -139,7 +142,7 @@ export function runActorThread<A extends object, Options, Event = never>(
   serve().catch(fail);
 }
 
-/** Comlink's end of a port over which messages of our own go as well. It does not see those. */
+/** Returns a Comlink endpoint for a port that also carries our own messages, which are hidden from Comlink. */
 export function sharedEndpoint<Own>(
   port: MessagePort,
   isOwn: (message: unknown) => message is Own,

@@ -1,13 +1,11 @@
-/**
- * Errors between threads. Structured clone would turn a DcacheError into a plain Error without its code.
- */
+/** Serializes errors between threads. Structured clone would turn a DcacheError into a plain Error without its code. */
 import { DcacheError, isErrorCode } from '../../base/errors.js';
 
-/** Causes deeper than this are dropped: they are for people, and a cycle must end. */
+/** Causes nested deeper than this are dropped. They are only diagnostic, and a cycle must terminate. */
 const MAX_CAUSES = 4;
 
 export interface WireError {
-  /** Of a DcacheError; empty for any other error. */
+  /** The code of a DcacheError, or empty for any other error. */
   readonly code: string;
   readonly name: string;
   readonly message: string;
@@ -26,7 +24,7 @@ export function encodeError(error: unknown, causes = MAX_CAUSES): WireError {
   return error.cause === undefined || causes === 0 ? wire : { ...wire, cause: encodeError(error.cause, causes - 1) };
 }
 
-/** The error with the class, code, message, stack and causes that it had where it was thrown. */
+/** Rebuilds the error with the class, code, message, stack and causes that it had where it was thrown. */
 export function decodeError(wire: WireError): Error {
   const options = wire.cause === undefined ? {} : { cause: decodeError(wire.cause) };
   const error = isErrorCode(wire.code)

@@ -1,13 +1,16 @@
-/** Ports that nobody listens on, for nodes that benchmarks and tests start. */
+/** Allocates free ports for the nodes that benchmarks and tests start. */
 import { createServer } from 'node:net';
 
-/** Below the ports that systems give to outgoing connections, so that a port stays free while its node is down. */
+/** The range lies below the system's ephemeral ports, so a port stays free while its node is down. */
 const FIRST = 20_000;
 const LAST = 32_000;
 
 const handedOut = new Set<number>();
 
-/** Ports of 127.0.0.1 that nobody listens on, drawn at random, and on Linux claimed: no other process that draws ports gets them. */
+/**
+ * Returns random free ports on 127.0.0.1. On Linux they are also claimed, so that no other process allocating ports
+ * this way gets them.
+ */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
@@ -20,8 +23,8 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * Until this process ends: a port is free as well while its node has not been started yet, or is down. Names of Linux's abstract sockets
- * leave nothing behind.
+ * Claims a port until this process exits, because a port also looks free while its node is not yet started or is down.
+ * The claim is a Linux abstract socket name, which leaves nothing behind.
  */
 function claim(port: number): Promise<boolean> {
   if (process.platform !== 'linux') return Promise.resolve(true);

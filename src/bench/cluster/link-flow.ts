@@ -1,23 +1,24 @@
 /**
- * One direction of a connection through a proxy, in the condition of its link. Bytes keep their order and none is lost while the
- * connection lives, as TCP has it: what a network does to packets, a connection sees as delay, silence, or its end.
+ * Models one direction of a proxied connection under the current condition of its link. As in TCP, bytes stay in order
+ * and none are lost while the connection is open: a connection sees packet-level faults only as delay, silence or a
+ * disconnect.
  */
 import type { Socket } from 'node:net';
 
 export type LinkCondition =
   | { readonly type: 'open' }
-  /** Nothing passes until the condition changes, not even the end of a connection. */
+  /** Nothing passes until the condition changes, not even a connection close. */
   | { readonly type: 'held' }
   | {
       readonly type: 'slow';
-      /** How long the next bytes are under way at least, in ms; asked for each chunk. */
+      /** Returns the minimum delay of the next bytes, in ms. Called once per chunk. */
       readonly latencyMs: () => number;
       readonly bytesPerMs: number;
     };
 
 export const OPEN: LinkCondition = { type: 'open' };
 
-/** Bytes under way on a slow link beyond which the sender is held back. */
+/** The number of bytes in flight on a slow link above which the sender gets backpressure. */
 const MAX_UNDER_WAY_BYTES = 1 << 20;
 
 interface Chunk {
@@ -29,15 +30,15 @@ export class LinkFlow {
   private readonly source: Socket;
   private readonly target: Socket;
   private condition: LinkCondition = OPEN;
-  /** In order; `dueMs` does not fall. */
+  /** The chunks in flight, in order. `dueMs` never decreases. */
   private readonly inProgress: Chunk[] = [];
-  /** Of the chunks under way. */
+  /** The total size of the chunks in flight. */
   private bytesInFlight = 0;
   private lastDueMs = 0;
   private timer: NodeJS.Timeout | undefined;
   private sourceHasEnded = false;
 
-  /** The sockets of a connection; the flow in the other direction has them the other way round. */
+  /** Takes the two sockets of a connection. The flow for the opposite direction takes them in reverse order. */
   constructor(source: Socket, target: Socket) {
     this.source = source;
     this.target = target;
@@ -53,7 +54,7 @@ export class LinkFlow {
     });
   }
 
-  /** Takes effect for what is under way as well. */
+  /** Sets the link condition. It also applies to bytes already in flight. */
   set(condition: LinkCondition): void {
     this.condition = condition;
     this.pump();
@@ -76,7 +77,7 @@ export class LinkFlow {
     this.pump();
   }
 
-  /** Passes on what may pass now, and sees to it that the rest will. */
+  /** Forwards the chunks that are due and schedules the rest. */
   private pump(): void {
     clearTimeout(this.timer);
     const { condition, source, target, inProgress } = this;

@@ -1,11 +1,12 @@
 /**
- * A TCP proxy in front of every port of every node, so that the link between two nodes can be cut, slowed down or broken, one way or
- * both, while both still talk to the others and to clients. Nodes advertise the proxy's address and never learn each other's own.
+ * Puts a TCP proxy in front of every port of every node, so that the link between two nodes can be cut, slowed or
+ * reset, in one or both directions, while both still talk to other nodes and to clients. Nodes advertise the proxy's
+ * address and never learn each other's real one.
  *
- * Whose connection it is follows from the process that holds its other end (Linux only). That is looked up only while a
- * link of the node that it leads to is disturbed, since it takes time; the connection is held until then. A cut holds back the
- * bytes of connections between the two, whoever opened them, as a network that drops packets does to TCP: what was under way
- * comes when the cut is mended, unless either side has given up by then.
+ * The origin of a connection is the process that holds its other end (Linux only). The lookup is slow, so it runs only
+ * while a link of the destination node is disturbed; the connection is held until it completes. A cut holds back the
+ * bytes of all connections between the two nodes, whichever side opened them, as packet loss does to TCP: bytes in
+ * flight arrive when the cut heals, unless either side has given up by then.
  */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -16,17 +17,20 @@ import type { NodeAddresses } from './node-addresses.js';
 
 const HELD: LinkCondition = { type: 'held' };
 const NO_NODE = Symbol('no node');
-/** Connections that are opened within this time are looked up together. */
+/** Connections opened within this interval are looked up in one batch. */
 const GATHER_MS = 5;
 
 interface Connection {
-  /** Who opened it: a node, nobody of them (a client, for one), or not looked up yet. */
+  /**
+   * The node that opened the connection, NO_NODE for any other process such as a client, or undefined if not looked up
+   * yet.
+   */
   from: string | typeof NO_NODE | undefined;
   readonly to: string;
   readonly near: Socket;
-  /** What `from` sends. */
+  /** The traffic that `from` sends. */
   readonly there: LinkFlow;
-  /** What it gets back. */
+  /** The traffic that `from` receives. */
   readonly back: LinkFlow;
 }
 
@@ -34,11 +38,11 @@ export class LinkProxies implements ClusterNetwork {
   private pidsOf: () => ReadonlyMap<string, number> = () => new Map();
   private readonly servers: Server[] = [];
   private readonly connections = new Set<Connection>();
-  /** Of the links that are not open, by "from>to". */
+  /** The conditions of the links that are not open, keyed by "from>to". */
   private readonly conditions = new Map<string, LinkCondition>();
   private gathering: NodeJS.Timeout | undefined;
 
-  /** Throws INVALID_ARGUMENT where connections cannot be told apart. */
+  /** Throws INVALID_ARGUMENT on platforms where the origin of a connection cannot be determined. */
   static refuseWhereImpossible(): void {
     if (process.platform === 'linux') return;
     throw new DcacheError(
@@ -127,7 +131,7 @@ export class LinkProxies implements ClusterNetwork {
     back.set(this.conditions.get(`${to}>${node}`) ?? OPEN);
   }
 
-  /** Finds out who opened the connections of which that is not known yet and matters. */
+  /** Looks up the originator of each connection for which it matters and is not yet known. */
   private lookUp(matters = (to: string): boolean => this.isDisturbed(to)): void {
     clearTimeout(this.gathering);
     this.gathering = undefined;
@@ -148,10 +152,11 @@ export class LinkProxies implements ClusterNetwork {
 const MAX_READINGS = 3;
 
 /**
- * Which processes hold the other ends of connections on this machine: by the kernel's tables (/proc, Linux only).
+ * Finds the local processes that hold the other ends of connections, using the kernel's tables (/proc, Linux only).
  *
- * For each of `sockets` the name in `pids` of the process that holds its other end; none of those that no such process holds. Reading the
- * kernel's tables takes tens of milliseconds on a machine with many processes, whether for one socket or for all: ask for many at once.
+ * Maps each of `sockets` to the name in `pids` of the process that holds its other end, and omits sockets that no such
+ * process holds. On a machine with many processes, reading the tables takes tens of milliseconds regardless of the
+ * number of sockets, so batch the lookups.
  */
 function ownersOf(sockets: readonly Socket[], pids: ReadonlyMap<string, number>): Map<Socket, string> {
   const inodes = inodesOf(sockets.map(otherEnd));
@@ -166,8 +171,9 @@ function ownersOf(sockets: readonly Socket[], pids: ReadonlyMap<string, number>)
 }
 
 /**
- * The kernel's table is read in pieces, and lacks lines of connections that stand while others come and go between two pieces: it is read
- * again where an address is missing. An end that has closed stays missing.
+ * Returns socket inodes by address. The kernel's table is read in chunks and can omit established connections if others
+ * open or close between two chunks, so it is read again when an address is missing. An end that has closed stays
+ * missing.
  */
 function inodesOf(addresses: readonly string[]): ReadonlyMap<string, string> {
   const inodes = inodesByAddress();
@@ -177,7 +183,10 @@ function inodesOf(addresses: readonly string[]): ReadonlyMap<string, string> {
   return inodes;
 }
 
-/** A line of /proc/net/tcp: number, local address, remote address, state, queues, timer, retransmissions, user, timeouts, inode. */
+/**
+ * Parses /proc/net/tcp. Each line holds: number, local address, remote address, state, queues, timer, retransmissions,
+ * user, timeouts, inode.
+ */
 function inodesByAddress(): Map<string, string> {
   const lines = readFileSync('/proc/net/tcp', 'utf8').trim().split('\n').slice(1);
   const ends = lines
@@ -187,7 +196,10 @@ function inodesByAddress(): Map<string, string> {
   return new Map(ends.filter(([, inode]) => inode !== '0') as [string, string][]);
 }
 
-/** The other end of a connection as the kernel's table has it: its address and ours; bytes in reverse, port, all in hexadecimal. */
+/**
+ * Formats the other end of a connection as in the kernel's table: its address, then ours, each as reversed bytes and a
+ * port in hexadecimal.
+ */
 function otherEnd({ remoteAddress = '', remotePort = 0, localAddress = '', localPort = 0 }: Socket): string {
   return `${kernelAddress(remoteAddress, remotePort)} ${kernelAddress(localAddress, localPort)}`;
 }

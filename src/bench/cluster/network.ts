@@ -1,18 +1,24 @@
-/** What lies between the nodes of a cluster that is started here, when links between them are to be disturbed. */
+/** The network between the nodes of a locally spawned cluster, used to inject link faults. */
 import type { LinkCondition } from './link-flow.js';
 import type { NodeAddresses } from './node-addresses.js';
 
 export interface ClusterNetwork {
-  /** Where node `number`, from 1, listens, and by which address the others reach it. */
+  /** Returns the host on which node `number` (1-based) listens and the host at which other nodes reach it. */
   hostsOf(number: number): Pick<NodeAddresses, 'host' | 'advertisedHost'>;
-  /** Called once, before the first node is started. @param pids of the nodes that run, by node id */
+  /**
+   * Called once, before the first node starts.
+   * @param pids Returns the process ids of the running nodes, by node id.
+   */
   open(places: readonly NodeAddresses[], pids: () => ReadonlyMap<string, number>): Promise<void>;
-  /** The command line by which a node is started at its place in the network. */
+  /** Returns the command line that starts a node at its location in the network. */
   commandAt(nodeId: string, command: readonly string[]): readonly string[];
-  /** What happens to what `from` sends to `to` from now on, whoever has opened the connection. */
+  /** Sets the condition for all further traffic from `from` to `to`, whichever side opened the connection. */
   set(from: string, to: string, condition: LinkCondition): Promise<void>;
-  /** Ends all connections between two nodes, as a firewall does that forgets them. They may be opened anew. @returns how many there were. */
+  /**
+   * Closes all connections between two nodes, like a firewall that loses its state. They may be reopened.
+   * @returns The number of connections closed.
+   */
   reset(one: string, other: string): number;
-  /** After the last node has ended. */
+  /** Called after the last node has exited. */
   close(): Promise<void>;
 }

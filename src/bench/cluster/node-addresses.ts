@@ -1,14 +1,14 @@
-/** Where a node that a benchmark starts listens. */
+/** The listen addresses of a node that a benchmark starts. */
 export interface NodeAddresses {
   readonly nodeId: string;
-  /** Where it listens. */
+  /** The host on which the node listens. */
   readonly host: string;
-  /** By which others reach it: the same, or its proxy's. */
+  /** The host at which others reach the node: `host`, or that of its proxy. */
   readonly advertisedHost: string;
   readonly clientPort: number;
   readonly controlPort: number;
   readonly dataPort: number;
-  /** Clients alone use these two, so that nothing lies in front of them. */
+  /** Only clients use the two Redis ports, so they are not proxied. */
   readonly redisPort: number;
   readonly redisClusterPort: number;
 }

@@ -1,8 +1,8 @@
-/** One process that a benchmark starts: its output goes to a file, and it ends with this process. */
+/** Wraps a process that a benchmark starts. Its output goes to a file, and it is killed when this process exits. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
-/** Processes that run now: whatever way this process ends, they end with it. */
+/** The running child processes. They are killed however this process exits. */
 const living = new Set<ChildProcess>();
 process.once('exit', () => {
   for (const child of living) child.kill('SIGKILL');
@@ -11,16 +11,19 @@ process.once('exit', () => {
 const TAIL_LINES = 5;
 
 export interface NodeProcessOptions {
-  /** Gives it an IPC channel, by which nodes of dcache notice when this process is gone, `kill -9` included. */
+  /**
+   * Gives the process an IPC channel, through which a dcache node detects that this process has died, even by `kill
+   * -9`.
+   */
   readonly withChannel?: boolean;
-  /** Added to the environment, from which every DCACHE_ variable of the caller is taken out. */
+  /** Variables added to the environment. All of the caller's DCACHE_ variables are removed from it. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
 export class NodeProcess {
   readonly name: string;
   readonly logFile: string;
-  /** How it went, in words. Never rejects. */
+  /** Resolves with a description of how the process exited. Never rejects. */
   readonly ended: Promise<string>;
   private readonly child: ChildProcess;
   private end: string | undefined;
@@ -58,7 +61,7 @@ export class NodeProcess {
     });
   }
 
-  /** 0 when it could not be started. */
+  /** The process id, or 0 if the process could not be started. */
   get pid(): number {
     return this.child.pid ?? 0;
   }
@@ -67,7 +70,7 @@ export class NodeProcess {
     return this.end === undefined;
   }
 
-  /** Null while it runs, and when a signal ended it. */
+  /** The exit code, or null if the process is still running or was terminated by a signal. */
   get exitCode(): number | null {
     return this.child.exitCode;
   }
@@ -76,13 +79,13 @@ export class NodeProcess {
     this.child.kill(signal);
   }
 
-  /** Ends it in the middle of whatever it does. */
+  /** Kills the process immediately with SIGKILL. */
   async kill(): Promise<void> {
     this.child.kill('SIGKILL');
     await this.ended;
   }
 
-  /** The last lines that it has written. */
+  /** Returns the last lines of the process's output. */
   tail(): string {
     return readFileSync(this.logFile, 'utf8').trimEnd().split('\n').slice(-TAIL_LINES).join('\n');
   }

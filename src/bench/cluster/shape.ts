@@ -1,4 +1,4 @@
-/** What a cluster that a benchmark starts consists of. */
+/** The mode and size of a cluster that a benchmark starts. */
 import { DcacheError } from '../../base/errors.js';
 import { isMode, MODES, type Mode } from '../../base/ids.js';
 import { checkCode, defaultCode, type Code } from '../../cluster/code-layout.js';
@@ -7,7 +7,7 @@ import { DEFAULT_NODES, MAX_DEFAULT_NODES } from '../../cluster/default-layout.j
 export interface ClusterShape {
   readonly mode: Mode;
   readonly nodes: number;
-  /** Undefined in raft mode. */
+  /** The erasure code, or undefined in raft mode. */
   readonly code: Code | undefined;
 }
 
@@ -18,7 +18,7 @@ export interface GivenShape {
   readonly m?: number | undefined;
 }
 
-/** What is left out follows as for `cluster start`. Throws INVALID_ARGUMENT or CONFIG_INVALID. */
+/** Fills in omitted values with the same defaults as `cluster start`. Throws INVALID_ARGUMENT or CONFIG_INVALID. */
 export function resolveShape({ mode, nodes: givenNodes, k, m }: GivenShape): ClusterShape {
   if (!isMode(mode))
     throw new DcacheError('INVALID_ARGUMENT', `--spawn is "${mode}"; it must be ${MODES.join(' or ')}`);
@@ -37,12 +37,12 @@ export function resolveShape({ mode, nodes: givenNodes, k, m }: GivenShape): Clu
   return { mode, nodes, code };
 }
 
-/** Nodes that may fail at once without a loss and without an end of service. */
+/** Returns the number of nodes that may fail simultaneously without loss of data or availability. */
 export function toleratedFailures({ nodes, code }: ClusterShape): number {
   return code?.m ?? Math.floor((nodes - 1) / 2);
 }
 
-/** "ecc RS(3,2), 5 nodes" */
+/** Formats a shape, for example "ecc RS(3,2), 5 nodes". */
 export function describeShape({ mode, nodes, code }: ClusterShape): string {
   return code === undefined ? `${mode}, ${nodes} nodes` : `${mode} RS(${code.k},${code.m}), ${nodes} nodes`;
 }

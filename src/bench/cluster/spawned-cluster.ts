@@ -1,6 +1,6 @@
 /**
- * A cluster that a benchmark starts: real processes of bin/dcache on free loopback ports, with their data in a temporary folder. Its
- * nodes can be killed, started again, paused, and cut off from each other.
+ * Runs a cluster for a benchmark: real bin/dcache processes on free loopback ports, with their data in a temporary
+ * directory. Its nodes can be killed, restarted, paused and partitioned from each other.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,17 +25,17 @@ const POLL_MS = 100;
 const ASK_TIMEOUT_MS = 1_000;
 
 export interface SpawnOptions {
-  /** Lets links between nodes be disturbed, which `cut` needs. Without it nodes listen on loopback, with nothing in between. */
+  /** Enables link faults between nodes, which `cut` requires. Without it, nodes listen directly on loopback. */
   readonly network?: ClusterNetwork | undefined;
-  /** Starts nodes again that leave because they were asked to restart, as `cluster start` does. */
+  /** Restarts nodes that exit because a restart was requested, as `cluster start` does. */
   readonly supervised?: boolean | undefined;
-  /** Where the nodes' logs are left; with their data, and removed with them, if left out. */
+  /** The directory in which the nodes' logs are kept. By default they are stored with the data and removed with it. */
   readonly logFolder?: string | undefined;
-  /** `warn` if left out. */
+  /** Defaults to `warn`. */
   readonly logLevel?: 'info' | 'warn' | undefined;
-  /** That every node is started with as well. */
+  /** Additional command-line flags for every node. */
   readonly flags?: readonly string[];
-  /** Gives up starting. */
+  /** Aborts the startup. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -62,7 +62,7 @@ export class SpawnedCluster {
     this.logLevel = options.logLevel ?? 'warn';
   }
 
-  /** Resolves when all nodes serve. Rejects with what the nodes say when they do not. */
+  /** Resolves when all nodes are serving. Otherwise rejects with the nodes' output. */
   static async start(shape: ClusterShape, options: SpawnOptions = {}): Promise<SpawnedCluster> {
     const { network, signal } = options;
     const ports = await freePorts(5 * shape.nodes);
@@ -88,7 +88,7 @@ export class SpawnedCluster {
     return this.places.map(({ nodeId }) => nodeId);
   }
 
-  /** Client addresses of all nodes, up or not. */
+  /** The client addresses of all nodes, whether up or down. */
   get endpoints(): string[] {
     return this.places.map(({ advertisedHost, clientPort }) => `${advertisedHost}:${clientPort}`);
   }
@@ -97,19 +97,19 @@ export class SpawnedCluster {
     return this.places.map(({ host, redisPort }) => `${host}:${redisPort}`);
   }
 
-  /** For clients of Redis Cluster. */
+  /** The addresses for Redis Cluster clients. */
   get redisClusterEndpoints(): string[] {
     return this.places.map(({ host, redisClusterPort }) => `${host}:${redisClusterPort}`);
   }
 
-  /** Process ids of the nodes that run, by node id. */
+  /** The process ids of the running nodes, by node id. */
   get pids(): Map<string, number> {
     return new Map(
       [...this.processes].flatMap(([nodeId, { running, pid }]) => (running ? [[nodeId, pid] as const] : [])),
     );
   }
 
-  /** Throws INVALID_ARGUMENT when the cluster was started without one. */
+  /** Throws INVALID_ARGUMENT if the cluster was started without a network. */
   get network(): ClusterNetwork {
     if (this.givenNetwork === undefined)
       throw new DcacheError(
@@ -119,7 +119,7 @@ export class SpawnedCluster {
     return this.givenNetwork;
   }
 
-  /** Carries a planned fault out. Rejects with INVALID_ARGUMENT for a node that was not started here. */
+  /** Injects a planned fault. Rejects with INVALID_ARGUMENT for a node that this cluster did not start. */
   async execute(step: FaultStep): Promise<void> {
     switch (step.type) {
       case 'kill':
@@ -143,7 +143,7 @@ export class SpawnedCluster {
     }
   }
 
-  /** Stops a process where it stands, until `resume`. */
+  /** Suspends a node's process until `resume` is called. */
   pause(nodeId: string): void {
     this.processOf(nodeId).signal('SIGSTOP');
     this.paused.add(nodeId);
@@ -154,7 +154,10 @@ export class SpawnedCluster {
     this.paused.delete(nodeId);
   }
 
-  /** What `cluster status` would show: the word of the first node, of those not left out, that answers; undefined while none does. */
+  /**
+   * Returns what `cluster status` would show: the report of the first responding node that is not in `leftOut`, or
+   * undefined if none responds.
+   */
   async report(leftOut: ReadonlySet<string> = new Set()): Promise<ClusterReport | undefined> {
     for (const [i, { nodeId }] of this.places.entries()) {
       if (this.processes.get(nodeId)?.running !== true || this.paused.has(nodeId) || leftOut.has(nodeId)) continue;
@@ -167,7 +170,10 @@ export class SpawnedCluster {
     return undefined;
   }
 
-  /** Waits until every node serves and holds all that it has to. Rejects with NO_LEADER after the time, CONFIG_INVALID when a node ends meanwhile. */
+  /**
+   * Waits until every node is serving and the cluster is fully redundant. Rejects with NO_LEADER on timeout, or with
+   * CONFIG_INVALID if a node exits in the meantime.
+   */
   async untilWhole(timeoutMs: number, signal?: AbortSignal): Promise<ClusterReport> {
     const deadlineMs = performance.now() + timeoutMs;
     let before: ClusterReport | undefined;
@@ -192,7 +198,7 @@ export class SpawnedCluster {
     }
   }
 
-  /** Ends all processes at once and removes their data. Idempotent. */
+  /** Kills all processes immediately and removes their data. Idempotent. */
   async stop(): Promise<void> {
     this.stopping = true;
     await Promise.all([...this.processes.values()].map((node) => node.kill()));
@@ -200,14 +206,16 @@ export class SpawnedCluster {
     removeTemporaryFolder(this.folder);
   }
 
-  /** The process in which a node was started last. Throws INVALID_ARGUMENT for a node that was not started here. */
+  /** Returns the most recent process of a node. Throws INVALID_ARGUMENT for a node that this cluster did not start. */
   processOf(nodeId: string): NodeProcess {
     const node = this.processes.get(nodeId);
     if (node === undefined) throw new DcacheError('INVALID_ARGUMENT', `${nodeId} was not started here`);
     return node;
   }
 
-  /** Starts a node that does not run, on the data that it has left. Throws INVALID_ARGUMENT for a node that was not planned here. */
+  /**
+   * Starts a stopped node on its existing data. Throws INVALID_ARGUMENT for a node that is not part of this cluster.
+   */
   startNode(nodeId: string): void {
     const place = this.places.find((known) => known.nodeId === nodeId);
     if (place === undefined) throw new DcacheError('INVALID_ARGUMENT', `${nodeId} was not started here`);
@@ -224,7 +232,7 @@ export class SpawnedCluster {
     });
   }
 
-  /** Both ways. */
+  /** Sets the condition in both directions. */
   private async setLink([one, other]: readonly [string, string], condition: LinkCondition): Promise<void> {
     await Promise.all([this.network.set(one, other, condition), this.network.set(other, one, condition)]);
   }

@@ -1,4 +1,7 @@
-/** A folder for what a benchmark starts, removed when the process ends, whatever way it does but `kill -9`. */
+/**
+ * Provides temporary directories for what a benchmark starts. They are removed however the process exits, except by
+ * `kill -9`.
+ */
 import { mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,14 +11,15 @@ process.once('exit', () => {
   for (const folder of folders) removeTemporaryFolder(folder);
 });
 
-/** The type of a tmpfs, by statfs(2). */
+/** The file system type of tmpfs, as reported by statfs(2). */
 const TMPFS = 0x01021994;
-/** For temporary files that are to outlive a restart, and so on a disk. */
+/** The directory for temporary files that must survive a reboot, which is therefore on disk. */
 const ON_DISK = '/var/tmp';
 
 /**
- * Where temporary files go on a disk: many systems keep /tmp in memory, and what is measured there does without one. TMPDIR has the last word.
- * @param typeOf the type of the file system of a folder
+ * Returns a disk-backed root for temporary files. Many systems keep /tmp in memory, and a measurement there would not
+ * involve a disk. TMPDIR takes precedence.
+ * @param typeOf Returns the file system type of a directory.
  */
 export function temporaryRoot(typeOf: (folder: string) => number = (folder) => statfsSync(folder).type): string {
   const usual = tmpdir();

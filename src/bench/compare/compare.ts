@@ -1,6 +1,6 @@
 /**
- * `dcache bench compare`: the same workload against several systems in one run, taking turns in short rounds. All of them run all the
- * time, those whose turn it is not waiting; clients, too, share the machine.
+ * Implements `dcache bench compare`, which runs the same workload against several systems in short alternating rounds.
+ * All systems stay up throughout and are idle outside their rounds. The clients run on the same machine.
  */
 import { resolveShape } from '../cluster/shape.js';
 import { cpuSecondsOf, residentBytesOf } from '../measure/proc.js';
@@ -28,7 +28,7 @@ export interface ComparePlan {
   readonly clients: number;
   readonly rounds: number;
   readonly roundMs: number;
-  /** Load on each system before its first round. */
+  /** The duration of the load on each system before its first round. */
   readonly warmUpMs: number;
   readonly seed: number;
   readonly systems: readonly SystemName[];
@@ -41,10 +41,10 @@ export interface CompareEvents {
   readonly onProgress: (done: number, total: number, note: string) => void;
 }
 
-/** Time for what was loaded to come to rest. */
+/** The time allowed for a system to settle after loading. */
 const SETTLE_MS = 2_000;
 
-/** Of these systems, those whose programs are not installed here. */
+/** Returns the given systems whose executables are not installed on this machine. */
 export function notInstalled(systems: readonly SystemName[]): SystemName[] {
   const isThere: Readonly<Record<SystemName, () => boolean>> = {
     ecc: () => true,
@@ -58,7 +58,10 @@ export function notInstalled(systems: readonly SystemName[]): SystemName[] {
   return systems.filter((name) => !isThere[name]());
 }
 
-/** Rejects with what a system that cannot be started or used says; everything is stopped and removed either way. */
+/**
+ * Runs the comparison. Rejects with the error of any system that cannot be started or used. Everything is stopped and
+ * removed in either case.
+ */
 export async function compare(plan: ComparePlan, events: CompareEvents, signal: AbortSignal): Promise<CompareReport> {
   const startedAt = new Date().toISOString();
   const machine = describeMachine(true);
@@ -152,7 +155,7 @@ async function load(
   );
 }
 
-/** Each system is asked for the same requests in the same order. */
+/** Builds the scenario for a system. Every system gets the same requests in the same order. */
 function scenarioOf(contender: Contender, { workload, clients, seed }: ComparePlan, values: Values): Scenario {
   const keys = new KeySpace(workload.keys);
   const stream = new RequestStream(workload, keys, seed);

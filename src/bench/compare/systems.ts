@@ -1,14 +1,17 @@
-/** The systems that can be compared. */
+/** Lists the systems that can be compared. */
 import { DcacheError } from '../../base/errors.js';
 
 /**
- * In the order in which they are started and take turns. `redis-wait` is Redis with m replicas and WAIT m, which sets share that are
- * under way at once; `redis-wait-each` the same with a connection for each client and a WAIT for each set.
+ * The systems, in the order in which they start and run their rounds. `redis-wait` is Redis with m replicas and a WAIT
+ * m shared by concurrent SETs. `redis-wait-each` is the same, but with one connection per client and one WAIT per SET.
  */
 export const SYSTEMS = ['ecc', 'raft', 'redis', 'redis-wait', 'redis-wait-each', 'memcached', 'etcd'] as const;
 export type SystemName = (typeof SYSTEMS)[number];
 
-/** Throws INVALID_ARGUMENT. @param text names with commas between them */
+/**
+ * Parses a list of systems. Throws INVALID_ARGUMENT.
+ * @param text Comma-separated system names.
+ */
 export function parseSystems(text: string): SystemName[] {
   const names = text.split(',').map((name) => name.trim());
   const unknown = names.find((name) => !SYSTEMS.some((system) => system === name));

@@ -1,6 +1,6 @@
 /**
- * `dcache demo`: a cluster of its own loses two of five nodes and not one value. This is the story without its looks: what happens is told
- * through `DemoEvents`, what came of it is the result.
+ * Implements `dcache demo`, in which a private cluster loses two of five nodes and no data. This module holds the
+ * scenario without its presentation: it reports progress through `DemoEvents` and returns the outcome.
  */
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
@@ -14,17 +14,17 @@ import { pause } from '../run/stop-signals.js';
 import { KEY_BYTES, keyOf, Values } from '../workload/entries.js';
 
 const CODE = { k: 3, m: 2 } as const;
-/** Each begins with its key, so that a value of another key would be noticed. */
+/** The size of a value. Each value begins with its key, so that a value returned for the wrong key is detected. */
 const VALUE_BYTES = 256;
 const ENTRY_BYTES = KEY_BYTES + VALUE_BYTES;
 const VICTIMS = ['n2', 'n4'] as const;
-/** Looked at right after the kill: among so many keys are some of every partition. */
+/** The number of keys read right after the kill, enough to cover every partition. */
 const PROBED = 500;
 const TIMEOUT_MS = 30_000;
 const POLL_MS = 150;
 const RECOVERY_TIMEOUT_MS = 300_000;
 
-/** A chapter has one bar, or none; facts come at its end. */
+/** Progress events of the demo. A chapter has at most one progress bar, and its facts are reported at its end. */
 export interface DemoEvents {
   readonly onChapter: (title: string) => void;
   readonly onProgress: (done: number, total: number, note: string) => void;
@@ -34,11 +34,11 @@ export interface DemoEvents {
 
 export interface DemoMemory {
   readonly values: number;
-  /** Of keys and values, once. */
+  /** The size of one copy of the keys and values. */
   readonly payloadBytes: number;
-  /** By all nodes together, everything counted. */
+  /** The memory held by all nodes together, including all overhead. */
   readonly heldBytes: number;
-  /** What full copies would take that bear as many failures, without counting anything but keys and values. */
+  /** The memory that full replication would need to tolerate as many failures, counting only keys and values. */
   readonly replicatedBytes: number;
   readonly copies: number;
 }
@@ -46,21 +46,21 @@ export interface DemoMemory {
 export interface DemoResult extends DemoMemory {
   readonly nodes: number;
   readonly killed: readonly string[];
-  /** From the kill until keys of every partition had been read. */
+  /** The time from the kill until keys of every partition had been read. */
   readonly stallMs: number;
-  /** Read with two nodes down, each compared byte by byte. */
+  /** The number of values read with two nodes down, each compared byte by byte. */
   readonly readBack: number;
   readonly writtenMeanwhile: number;
-  /** From the restart until every node held everything again. */
+  /** The time from the restart until the cluster was fully redundant again. */
   readonly recoveryMs: number;
-  /** Read at the end, each compared. */
+  /** The number of values read and compared at the end. */
   readonly verified: number;
 }
 
 /**
- * Resolves when the cluster has been stopped and removed. Rejects with INTERNAL when a value is wrong or missing, and with the
- * signal's reason when it is aborted; the cluster is gone then, too.
- * @param values 1 or more.
+ * Runs the demo and resolves once the cluster has been stopped and removed. Rejects with INTERNAL if a value is wrong
+ * or missing, and with the signal's reason on abort. The cluster is removed in those cases too.
+ * @param values The number of values, at least 1.
  */
 export async function runDemo(values: number, events: DemoEvents, signal: AbortSignal): Promise<DemoResult> {
   events.onChapter('Starting five nodes as separate processes on this machine');
@@ -173,7 +173,10 @@ class Story {
     return inBatches(total, ENTRY_BYTES, { signal: this.signal, onProgress }, work);
   }
 
-  /** What is held once it stays the same for a moment: copies of what is under way are not what values cost. */
+  /**
+   * Measures memory once it has been stable for a moment, so that buffers in flight are not counted as the cost of the
+   * values.
+   */
   private async memory(values: number): Promise<DemoMemory> {
     let heldBytes = await this.heldBytes();
     for (let same = 0; same < 3;) {
@@ -191,7 +194,7 @@ class Story {
     return ((await this.cluster.report())?.nodes ?? []).reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** @returns ms until the first `probed` keys had been read. */
+  /** @returns the time in ms until the first `probed` keys had been read. */
   private async killVictims(probed: number): Promise<number> {
     const killedAtMs = performance.now();
     await Promise.all(VICTIMS.map((nodeId) => this.cluster.execute({ type: 'kill', nodeId, atMs: 0 })));
@@ -218,7 +221,7 @@ class Story {
   }
 }
 
-/** Of the process lives that the report has seen. */
+/** Counts the shard positions, and those that are in sync for the incarnations listed in the report. */
 function shardCountsOf(report: ClusterReport | undefined): { readonly inSync: number; readonly places: number } {
   const lifeOf = new Map(report?.nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const positions = report?.map?.groups.flatMap((group) => group.positions) ?? [];

@@ -1,9 +1,9 @@
-/** Latencies in an HDR histogram: microseconds to ten minutes, three significant digits. */
+/** Records latencies in an HDR histogram that ranges from microseconds to ten minutes with three significant digits. */
 import { build, type Histogram } from 'hdr-histogram-js';
 import type { LatencySummary } from '../report/run-report.js';
 
 const LONGEST_US = 600_000_000;
-/** Points of a curve: where people look, closer together towards the end. */
+/** The percentiles of a latency curve: the customary ones, spaced more densely towards the tail. */
 const CURVE = [0, 10, 20, 30, 40, 50, 60, 70, 75, 80, 85, 90, 95, 97.5, 99, 99.5, 99.9, 99.95, 99.99, 99.999, 100];
 
 export class Latencies {
@@ -21,7 +21,10 @@ export class Latencies {
     return this.histogram.totalCount;
   }
 
-  /** In ms; 0 when nothing was recorded. @param percentile 0..100 */
+  /**
+   * Returns the latency at a percentile in ms, or 0 if nothing was recorded.
+   * @param percentile 0..100
+   */
   at(percentile: number): number {
     return this.count === 0 ? 0 : this.histogram.getValueAtPercentile(percentile) / 1000;
   }

@@ -1,27 +1,32 @@
 /**
- * The two ways to put load on a system.
+ * Implements the two ways to generate load.
  *
- * *Closed loop*: so many clients, each of which sends its next request when the last one is answered. When the system stalls they
- * wait with it, and the requests that they would have sent meanwhile are not in the figures (coordinated omission).
+ * *Closed loop*: each of a fixed number of clients sends its next request when the previous one completes. When the
+ * system stalls, the clients stall with it, and the requests that they would have sent meanwhile are missing from the
+ * results (coordinated omission).
  *
- * *Open loop*: requests at a fixed rate, whatever becomes of the earlier ones, as from a world of users. The latency of each counts
- * from when it was due, not from when it was sent, so that a stall is felt by all who would have come.
+ * *Open loop*: requests are sent at a fixed rate regardless of earlier ones, as by independent users. Latency is
+ * measured from when a request was due, not from when it was sent, so a stall affects every request that would have
+ * arrived during it.
  */
 
-/** Sends one request and settles when that is over. Does not reject: failures are the sender's to count. @param dueMs on `performance`'s clock */
+/**
+ * Sends one request and resolves when it completes. Never rejects: the sender counts its own failures.
+ * @param dueMs When the request was due, on the `performance` clock.
+ */
 export type SendOne = (dueMs: number) => Promise<void>;
 
 export interface Span {
-  /** On `performance`'s clock. */
+  /** The end time, on the `performance` clock. */
   readonly endsAtMs: number;
-  /** Aborted: no further request is sent. */
+  /** Once this signal is aborted, no further request is sent. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Resolves when the last request is over. Each client sends one at least, also on a machine that stalls for the whole span: a round
- * without a request has no rate.
- * @param clients 1 or more
+ * Runs a closed loop and resolves when the last request completes. Each client sends at least one request, even if the
+ * machine stalls for the whole span, because a round without requests has no rate.
+ * @param clients At least 1.
  */
 export async function closedLoop(clients: number, { endsAtMs, signal }: Span, send: SendOne): Promise<void> {
   const lane = async (): Promise<void> => {
@@ -35,17 +40,21 @@ export async function closedLoop(clients: number, { endsAtMs, signal }: Span, se
   await Promise.all(Array.from({ length: clients }, lane));
 }
 
-/** Requests under way in the open loop, at most; those that are due then wait, and their latency counts on. */
+/**
+ * The maximum number of requests in flight in the open loop. Further requests that fall due wait, and the wait counts
+ * towards their latency.
+ */
 const MAX_UNDER_WAY = 16_384;
-/** Node's timers are no finer. */
+/** The resolution of Node's timers. */
 const TICK_MS = 1;
 
-/** Of a request: what sums of times may be off by. */
+/** The tolerance for rounding errors in sums of times, as a fraction of a request. */
 const ROUNDING = 1e-6;
 
 /**
- * Resolves when the last request is over.
- * @param perSecond above 0. @param startsAtMs when the first request is due, on `performance`'s clock.
+ * Runs an open loop and resolves when the last request completes.
+ * @param perSecond The request rate, above 0.
+ * @param startsAtMs When the first request is due, on the `performance` clock.
  */
 export async function openLoop(
   perSecond: number,

@@ -1,4 +1,4 @@
-/** Looks at the nodes of a cluster once in a while: processor time, memory, what the store holds, network. */
+/** Periodically samples the nodes of a cluster: CPU time, memory, store size and network traffic. */
 import { execFile } from 'node:child_process';
 import { isLoopback, parseAddress } from '../../base/address.js';
 import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
@@ -8,13 +8,16 @@ import { cpuSecondsOf, residentBytesOf } from './proc.js';
 export interface SamplerOptions {
   readonly nodeIds: readonly string[];
   readonly intervalMs: number;
-  /** Nodes reach each other through proxies, so that what goes to other nodes cannot be told apart. */
+  /** Whether nodes reach each other through proxies, in which case inter-node traffic cannot be identified. */
   readonly proxied: boolean;
-  /** When the measured part begins, on `performance`'s clock. */
+  /** The start of the measured phase, on the `performance` clock. */
   readonly beginsAtMs: number;
-  /** Undefined while no node answers. */
+  /** Fetches the cluster report. Resolves with undefined while no node responds. */
   readonly report: () => Promise<ClusterReport | undefined>;
-  /** Process ids of nodes on this machine, by node id, the report's word for those that are not known otherwise. */
+  /**
+   * Returns the process ids of the nodes on this machine, by node id. Ids that are not otherwise known are taken from
+   * the report.
+   */
   readonly pids: (report: ClusterReport | undefined) => ReadonlyMap<string, number>;
 }
 
@@ -28,7 +31,7 @@ export class NodeSampler {
   private readonly series: Map<string, NodeSample[]>;
   private readonly driverSamples: ProcessSample[] = [];
   private readonly traffic = new TrafficMeter();
-  /** By pid. */
+  /** The previous sample by pid. */
   private readonly before = new Map<number, Before>();
   private lastAtMs: number | undefined;
   private stopped = false;
@@ -48,7 +51,7 @@ export class NodeSampler {
     return this.driverSamples;
   }
 
-  /** Resolves after a last sample. */
+  /** Stops sampling and resolves after a final sample. */
   stop(): Promise<void> {
     this.stopped = true;
     return this.over;
@@ -92,7 +95,7 @@ export class NodeSampler {
     if (driver !== undefined) this.driverSamples.push(driver);
   }
 
-  /** Undefined where there is no such process, and where the system does not tell. */
+  /** Returns undefined if the process does not exist or the system does not report on it. */
   private processSample(pid: number, atMs: number): ProcessSample | undefined {
     const residentBytes = residentBytesOf([pid]);
     if (residentBytes === 0) return undefined;
@@ -104,7 +107,10 @@ export class NodeSampler {
   }
 }
 
-/** Nodes of a running cluster whose processes are on this machine, by their own word and their address. */
+/**
+ * Returns the process ids of those nodes of a running cluster that are on this machine, going by their reported pid and
+ * address.
+ */
 export function localPids(report: ClusterReport | undefined): Map<string, number> {
   const local = (report?.nodes ?? []).filter(
     ({ up, clientAddress }) => up && isLoopback(parseAddress(clientAddress)?.host ?? ''),
@@ -135,7 +141,10 @@ function trafficOf(
   };
 }
 
-/** Bytes that processes have sent and received on their TCP sockets, as the kernel counts them: ss(8) of iproute2, Linux only. */
+/**
+ * The bytes that a process has sent and received on a TCP socket, as counted by the kernel and reported by ss(8) of
+ * iproute2. Linux only.
+ */
 interface SocketBytes {
   readonly pid: number;
   readonly local: string;
@@ -146,7 +155,10 @@ interface SocketBytes {
 
 const MAX_OUTPUT_BYTES = 16 * 1024 * 1024;
 
-/** Of the sockets that are open; undefined where it is not installed. Processes of others are seen by root only. */
+/**
+ * Returns the counters of the open sockets, or undefined if ss is not installed. Only root sees the processes of other
+ * users.
+ */
 function readSockets(): Promise<readonly SocketBytes[] | undefined> {
   return new Promise((resolve) => {
     execFile('ss', ['-tinOHp'], { maxBuffer: MAX_OUTPUT_BYTES }, (error, stdout) => {
@@ -155,7 +167,10 @@ function readSockets(): Promise<readonly SocketBytes[] | undefined> {
   });
 }
 
-/** A line a socket: state, two queue lengths, local address, remote address, then fields. */
+/**
+ * Parses the output of ss, which has one line per socket: state, two queue lengths, local address, remote address, then
+ * further fields.
+ */
 export function parseSockets(text: string): SocketBytes[] {
   return text.split('\n').flatMap((line) => {
     const [, , , local, remote] = line.trim().split(/\s+/);
@@ -175,11 +190,14 @@ interface ProcessTraffic {
   readonly sentToNodesBytes: number;
 }
 
-/** Adds up what the sockets of each process have carried since they were looked at before; sockets come and go meanwhile. */
+/** Sums the traffic on each process's sockets since the previous sample. Sockets may open and close between samples. */
 export class TrafficMeter {
   private seen = new Map<string, SocketBytes>();
 
-  /** Traffic of each of these processes since the last call, by pid. What a socket carried after the last look at it is lost. */
+  /**
+   * Returns the traffic of each given process since the last call, by pid. Traffic on a socket between its last sample
+   * and its close is not counted.
+   */
   advance(sockets: readonly SocketBytes[], pids: ReadonlySet<number>): Map<number, ProcessTraffic> {
     const own = sockets.filter(({ pid }) => pids.has(pid));
     const ends = new Set(own.map(({ local, remote }) => `${local} ${remote}`));

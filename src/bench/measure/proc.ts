@@ -1,14 +1,19 @@
-/** What the system says of processes: proc(5), Linux only. */
+/** Reads process statistics from proc(5). Linux only. */
 import { readFileSync } from 'node:fs';
 import { processResidentBytes } from '../../system/resident-memory.js';
 
-/** Clock ticks a second, which Linux shows to programs on every platform that Node runs on. */
+/** The clock ticks per second that Linux reports to user space on every platform that Node supports. */
 const TICKS_A_SECOND = 100;
-/** Fields of /proc/PID/stat behind the name, which is in parentheses and may hold anything. */
+/**
+ * Field indexes in /proc/PID/stat, counted after the process name, which is in parentheses and may contain any
+ * character.
+ */
 const UTIME = 11;
 const STIME = 12;
 
-/** Processor time of these processes so far, user and system, in seconds. Those that have ended do not count. */
+/**
+ * Returns the total user and system CPU time of these processes, in seconds. Processes that have exited do not count.
+ */
 export function cpuSecondsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => {
     const stat = read(pid, 'stat');
@@ -22,7 +27,7 @@ export function residentBytesOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + (processResidentBytes(pid) ?? 0), 0);
 }
 
-/** Empty when there is no such process. */
+/** Returns an empty string if the process does not exist. */
 function read(pid: number, file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'utf8');

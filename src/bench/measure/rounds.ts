@@ -1,21 +1,24 @@
 /**
- * Compares systems on a noisy machine: short rounds of each in turn, so that a slow moment hits all of them, each a closed loop. What
- * the rounds say together is their median; whether two may be compared is for statistics.ts to say.
+ * Compares systems on a noisy machine by alternating short closed-loop rounds, so that a slow period affects all of
+ * them. The result is the median of the rounds. statistics.ts decides whether two results are comparable.
  */
 import { Latencies } from './latencies.js';
 import { closedLoop } from './load.js';
 import { median } from './statistics.js';
 
-/** Sends one request and resolves when it is answered. @param n counts up; says which key. */
+/**
+ * Sends one request and resolves with its reply.
+ * @param n An increasing counter that selects the key.
+ */
 export type Send = (n: number) => Promise<unknown>;
 
-/** One thing to measure: a system, a way to it, an operation, a number of requests under way. */
+/** One case to measure: a system, an access path, an operation and a number of requests in flight. */
 export interface Scenario {
   readonly system: string;
   readonly operation: string;
   readonly inFlight: number;
   readonly send: Send;
-  /** Processor time that the system has used so far, in seconds, all of its processes together. */
+  /** Returns the CPU time used so far by all processes of the system, in seconds. */
   readonly cpuSeconds?: () => number;
 }
 
@@ -23,7 +26,7 @@ export interface Round {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Processor seconds of the system a million requests; undefined when nobody counts them. */
+  /** The system's CPU seconds per million requests, or undefined if CPU time is not measured. */
   readonly cpuSecondsPerMillion: number | undefined;
 }
 
@@ -32,20 +35,20 @@ export interface ScenarioResult {
   readonly operation: string;
   readonly inFlight: number;
   readonly rounds: readonly Round[];
-  /** Median of the rounds. */
+  /** The median throughput of the rounds. */
   readonly perSecond: number;
-  /** Over all rounds, in ms. */
+  /** The latency percentiles over all rounds, in ms. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly p999Ms: number;
-  /** Over all rounds. */
+  /** The CPU seconds per million requests over all rounds. */
   readonly cpuSecondsPerMillion: number | undefined;
 }
 
 export interface RoundsPlan {
   readonly rounds: number;
   readonly roundMs: number;
-  /** Under load, each scenario once before the first round; a quarter of a round unless told. */
+  /** How long each scenario runs under load before the first round. Defaults to a quarter of a round. */
   readonly warmUpMs?: number;
   readonly signal?: AbortSignal | undefined;
 }
@@ -57,7 +60,7 @@ interface Lap {
   readonly cpuSeconds: number;
 }
 
-/** Rejects with the first request that does, and with the signal's reason. */
+/** Runs the rounds. Rejects with the first failed request's error, or with the signal's reason on abort. */
 export async function measureRounds(
   scenarios: readonly Scenario[],
   { rounds, roundMs, warmUpMs = roundMs / 4, signal }: RoundsPlan,

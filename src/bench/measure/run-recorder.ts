@@ -1,4 +1,4 @@
-/** Collects what became of the requests of a run: by kind, and over time. */
+/** Records the outcomes of a run's requests, by operation type and over time. */
 import type { OperationFigures, TimelineWindow } from '../report/run-report.js';
 import type { OperationType } from '../workload/workloads.js';
 import { Latencies } from './latencies.js';
@@ -10,7 +10,7 @@ interface Tally {
   readonly failed: Map<string, number>;
 }
 
-/** Since when and for how long, on `performance`'s clock. */
+/** The start and duration of the measured phase, on the `performance` clock. */
 export interface MeasuredPart {
   readonly beginsAtMs: number;
   readonly durationMs: number;
@@ -28,11 +28,11 @@ export class RunRecorder {
   private readonly part: MeasuredPart;
   private readonly tallies = new Map<OperationType, Tally>();
   private readonly windows: TimelineWindow[] = [];
-  /** Of the window that is open, which is the one behind those in `windows`. */
+  /** The latencies of the open window, which follows those in `windows`. */
   private readonly windowLatencies = new Latencies();
   private windowFailed = 0;
   private lastAnswerMs: number;
-  /** The longest time without an answer so far: its length, and the answer that it began with on `performance`'s clock. */
+  /** The longest stall so far: its length, and the time of the reply that preceded it on the `performance` clock. */
   private stallMs = 0;
   private stallFromMs: number;
 
@@ -42,7 +42,7 @@ export class RunRecorder {
     this.stallFromMs = part.beginsAtMs;
   }
 
-  /** A request that was due at `dueMs` is answered now. What was due in the warm-up does not count. */
+  /** Records the reply to a request that was due at `dueMs`. Requests that were due during the warm-up do not count. */
   answered(type: OperationType, dueMs: number, nowMs: number, missing: number): void {
     if (dueMs < this.part.beginsAtMs) return;
     this.advance(nowMs);
@@ -64,13 +64,13 @@ export class RunRecorder {
     if (nowMs <= this.endsAtMs) this.windowFailed++;
   }
 
-  /** Of the last window that is over, for the progress line; undefined before there is one. */
+  /** Returns the figures of the last completed window for the progress line, or undefined if there is none yet. */
   newest(nowMs: number): RunningFigures | undefined {
     this.advance(nowMs);
     return this.windows.at(-1);
   }
 
-  /** After the last request is over. */
+  /** Returns the results. Call it after the last request has completed. */
   figures(): {
     total: OperationFigures;
     byOperation: Partial<Record<OperationType, OperationFigures>>;
@@ -118,7 +118,7 @@ export class RunRecorder {
     this.lastAnswerMs = nowMs;
   }
 
-  /** Closes the windows that are over. */
+  /** Closes the windows that have elapsed. */
   private advance(nowMs: number): void {
     const { beginsAtMs, durationMs, windowMs } = this.part;
     const count = Math.ceil(durationMs / windowMs);

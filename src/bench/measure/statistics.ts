@@ -1,6 +1,9 @@
-/** What a few noisy rounds say: median, spread, and whether two systems may be compared at all. Pure. */
+/**
+ * Computes statistics over a few noisy rounds: the median, the spread, and whether two systems are comparable at all.
+ * Pure.
+ */
 
-/** The upper one of the two in the middle when their number is even; NaN of nothing. */
+/** Returns the median: the upper middle sample for an even count, and NaN for no samples. */
 export function median(samples: readonly number[]): number {
   return sorted(samples)[samples.length >> 1] ?? NaN;
 }
@@ -16,17 +19,17 @@ export function spreadOf(samples: readonly number[]): Spread {
   return { median: median(samples), least: ascending[0] ?? NaN, most: ascending.at(-1) ?? NaN };
 }
 
-/** Of all pairs, this part may be ordered against the medians before a comparison says nothing. */
+/** The largest fraction of pairs that may be ordered opposite to the medians before a comparison is inconclusive. */
 export const MAX_OVERLAP = 0.1;
-/** With fewer rounds on either side no ratio is told. */
+/** No ratio is reported if either side has fewer rounds than this. */
 export const MIN_ROUNDS = 5;
 
 export const OVERLAP_RULE =
   'A ratio is shown when, of all pairs of a round of one system and a round of the other, at least nine in ten are ordered as the medians are (for five against five rounds that is the Mann-Whitney test at 5%); else it says "overlap".';
 
 /**
- * Part of the pairs (a round of one, a round of the other) that are ordered against the medians, ties counting half: 0 when the
- * rounds do not overlap at all, 0.5 when nothing tells them apart.
+ * Returns the fraction of pairs (one round from each system) that are ordered opposite to the medians, with ties
+ * counting half. It is 0 if the rounds do not overlap at all and 0.5 if they are indistinguishable.
  */
 export function overlapOf(one: readonly number[], other: readonly number[]): number {
   let below = 0;
@@ -35,7 +38,10 @@ export function overlapOf(one: readonly number[], other: readonly number[]): num
   return Math.min(part, 1 - part);
 }
 
-/** Ratio of the medians, undefined when the rounds overlap too much, are too few, or the ratio is no number. */
+/**
+ * Returns the ratio of the medians, or undefined if the rounds overlap too much, there are too few, or the ratio is not
+ * finite.
+ */
 export function ratioOf(one: readonly number[], other: readonly number[]): number | undefined {
   if (Math.min(one.length, other.length) < MIN_ROUNDS || overlapOf(one, other) > MAX_OVERLAP) return undefined;
   const ratio = median(one) / median(other);

@@ -1,4 +1,4 @@
-/** What `dcache bench compare` writes: one JSON object; `version` as in run-report.ts. */
+/** Defines the JSON object that `dcache bench compare` writes. `version` follows the same rules as in run-report.ts. */
 import type { SystemName } from '../compare/systems.js';
 import type { Machine, WorkloadDescription } from './run-report.js';
 
@@ -8,20 +8,20 @@ export const COMPARE_SCHEMA_VERSION = 1;
 export interface CompareReport {
   readonly schema: typeof COMPARE_SCHEMA;
   readonly version: typeof COMPARE_SCHEMA_VERSION;
-  /** ISO 8601, UTC. */
+  /** The start time in ISO 8601, UTC. */
   readonly startedAt: string;
   readonly command: string;
   readonly dcacheVersion: string;
   readonly machine: Machine;
   readonly workload: WorkloadDescription;
-  /** Requests under way at a time, closed loop. */
+  /** The number of requests in flight in the closed loop. */
   readonly clients: number;
   readonly roundMs: number;
-  /** Load on each system before its first round, which does not count. */
+  /** The duration of the unmeasured load on each system before its first round. */
   readonly warmUpMs: number;
-  /** When a ratio is told and when not, in words. */
+  /** A description of when a ratio is reported. */
   readonly rule: string;
-  /** In the order in which they took turns; ratios are to the first one. */
+  /** The systems in the order of their rounds. Ratios are relative to the first. */
   readonly systems: readonly ComparedSystem[];
 }
 
@@ -29,13 +29,13 @@ export interface ComparedSystem {
   readonly system: SystemName;
   readonly name: string;
   readonly version: string;
-  /** Nodes that may fail at once without a loss of acknowledged writes. */
+  /** The number of nodes that may fail simultaneously without loss of acknowledged writes. */
   readonly tolerates: number;
   readonly processes: number;
   readonly rounds: readonly ComparedRound[];
-  /** Of all processes, by the system's own accounting, after loading. */
+  /** The memory per entry across all processes after loading, by the system's own accounting. */
   readonly bytesPerEntry: number;
-  /** By how much the resident memory of all processes grew while the entries were loaded. */
+  /** The growth per entry of the resident memory of all processes during loading. */
   readonly residentGrowthPerEntry: number;
   /** Absent in reports of earlier releases. */
   readonly memoryAfter?: ComparedMemory;
@@ -45,7 +45,9 @@ export interface ComparedSystem {
 export interface ComparedMemory {
   /** The data held, by the system's own accounting. */
   readonly heldBytes: number;
-  /** The fixed cost of the processes is included. Null where the operating system does not report it. */
+  /**
+   * The resident memory, including the fixed cost of the processes. Null if the operating system does not report it.
+   */
   readonly residentBytes: number | null;
 }
 
@@ -53,6 +55,6 @@ export interface ComparedRound {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Processor time of all processes of the system; the client's is not in it. */
+  /** The CPU time per operation of all processes of the system, excluding the client. */
   readonly cpuMicrosPerOperation: number;
 }

@@ -1,13 +1,13 @@
-/** Reads report files, one after the other, none larger than a report can be. */
+/** Reads report files sequentially and rejects any that is too large to be a report. */
 import { readFile, stat } from 'node:fs/promises';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import type { ReportFile } from './page/page.js';
 import { readReport } from './read-report.js';
 
-/** A run of an hour with ten nodes and windows of a second has 20 MB. */
+/** A one-hour run with ten nodes and one-second windows produces 20 MB. */
 const MAX_FILE_BYTES = 64 * 2 ** 20;
 
-/** Rejects with INVALID_ARGUMENT that names the file which cannot be read or is no report. */
+/** Loads the reports. Rejects with INVALID_ARGUMENT, naming the file, if one is unreadable or is not a report. */
 export async function loadReports(files: readonly string[]): Promise<ReportFile[]> {
   const reports: ReportFile[] = [];
   for (const file of files) reports.push({ file, report: readReport(file, await textOf(file)) });

@@ -1,4 +1,6 @@
-/** Ratios of a comparison in words: of the first system to each other one, and where there is none, why. */
+/**
+ * Formats the ratios of the first system in a comparison to each of the others, or the reason why there is no ratio.
+ */
 import { presentBytes } from '../../base/amounts.js';
 import { presentResident } from '../../reports/resident.js';
 import { ratioOf } from '../measure/statistics.js';
@@ -6,7 +8,7 @@ import type { ComparedRound, ComparedSystem, CompareReport } from './compare-rep
 
 export const RATIO_COLUMNS = ['ops/s', 'p50', 'p99', 'CPU per op', 'bytes per entry'] as const;
 
-/** The name of the other system, then a cell for each of the columns. */
+/** Returns one row for each of the other systems: its name, then one cell per column. */
 export function ratioRows({ systems }: Pick<CompareReport, 'systems'>): string[][] {
   const [first, ...others] = systems;
   if (first === undefined) return [];
@@ -40,7 +42,10 @@ export function residentRows({ systems }: Pick<CompareReport, 'systems'>): strin
   ]);
 }
 
-/** Memory is compared between systems that bear as many failures; what bears fewer holds fewer copies. */
+/**
+ * Compares memory only between systems that tolerate the same number of failures, since one that tolerates fewer holds
+ * fewer copies.
+ */
 function memoryRatio(
   first: ComparedSystem,
   other: ComparedSystem,

@@ -1,4 +1,4 @@
-/** A report of `bench run` or `bench compare` from its JSON text, every field checked. */
+/** Parses a `bench run` or `bench compare` report from JSON text and validates every field. */
 import { DcacheError } from '../../base/errors.js';
 import { SYSTEMS } from '../compare/systems.js';
 import { DISTRIBUTIONS } from '../workload/key-chooser.js';
@@ -24,7 +24,10 @@ import {
 
 export type BenchReport = RunReport | CompareReport;
 
-/** Throws INVALID_ARGUMENT that names the file: not JSON, not a report, of another version, or with a field that cannot be. */
+/**
+ * Parses a report. Throws INVALID_ARGUMENT, naming the file, if the text is not JSON, is not a report, has another
+ * version or has an invalid field.
+ */
 export function readReport(file: string, text: string): BenchReport {
   let value: unknown;
   try {
@@ -245,16 +248,16 @@ function readComparedMemory(fields: JsonFields): ComparedMemory {
   return { heldBytes: fields.number('heldBytes'), residentBytes: fields.numberOrNull('residentBytes') };
 }
 
-/** Nobody reads longer names and messages; a page of them would be unusable. */
+/** The maximum length of a name or message. Longer ones would make the page unreadable. */
 const MAX_TEXT_LENGTH = 2_000;
-/** Windows, samples, points: a day of seconds. */
+/** The maximum number of windows, samples or points: enough for one per second for a day. */
 const MAX_LIST_LENGTH = 100_000;
 
 /**
- * Reads fields of JSON that came from anywhere: each has to be there and of its kind, or the error names it. What is returned holds
- * nothing that was not asked for.
+ * Reads the fields of an object in untrusted JSON. Each field must be present and of the expected type, or the error
+ * names it. Results contain only what was requested.
  *
- * An object of the file; `path` is how errors name it.
+ * `path` identifies the object in error messages.
  */
 class JsonFields {
   private readonly fields: ReadonlyMap<string, unknown>;
@@ -265,7 +268,7 @@ class JsonFields {
     this.path = path;
   }
 
-  /** Throws INVALID_ARGUMENT when `value` is no object. */
+  /** Throws INVALID_ARGUMENT if `value` is not an object. */
   static of(value: unknown, path: string): JsonFields {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) throw wrong(path, 'an object');
     return new JsonFields(new Map(Object.entries(value)), path);
@@ -283,7 +286,7 @@ class JsonFields {
     return this.fields.get(name) === null;
   }
 
-  /** Finite and not negative, as all figures of a report are. */
+  /** Reads a finite, non-negative number, as all figures of a report are. */
   number(name: string): number {
     const value = this.fields.get(name);
     if (typeof value !== 'number' || !Number.isFinite(value) || value < 0)
@@ -295,7 +298,7 @@ class JsonFields {
     return this.isNull(name) ? null : this.number(name);
   }
 
-  /** A number that may be below 0. */
+  /** Reads a number that may be negative. */
   signedNumber(name: string): number {
     const value = this.fields.get(name);
     if (typeof value !== 'number' || !Number.isFinite(value)) throw wrong(this.pathOf(name), 'a number');
@@ -316,7 +319,7 @@ class JsonFields {
     return this.items(name).map((item, i) => textOf(item, `${this.pathOf(name)}[${i}]`));
   }
 
-  /** One of these words. */
+  /** Reads a string that must be one of `words`. */
   word<const T extends string>(name: string, words: readonly T[]): T {
     const value = this.fields.get(name);
     const known = words.find((word) => word === value);
@@ -341,12 +344,12 @@ class JsonFields {
     });
   }
 
-  /** An object of numbers by name. */
+  /** Reads an object whose values are numbers. */
   numbers(name: string): Record<string, number> {
     return this.record(name, (fields, key) => fields.signedNumber(key));
   }
 
-  /** An object of whatever `read` reads, by name. Its names are own properties, `__proto__` included. */
+  /** Reads an object whose values are parsed by `read`. All keys become own properties, including `__proto__`. */
   record<T>(name: string, read: (fields: JsonFields, key: string) => T): Record<string, T> {
     const fields = this.object(name);
     return Object.fromEntries(fields.names.map((key) => [textOf(key, fields.path), read(fields, key)] as [string, T]));

@@ -1,6 +1,7 @@
 /**
- * What `dcache bench run` writes: one JSON object. `version` grows when a field changes its meaning or goes away; new fields may
- * appear in a version. Times named atMs count from the beginning of the measured part; durations are in ms, sizes in bytes.
+ * Defines the JSON object that `dcache bench run` writes. `version` increases when a field changes its meaning or is
+ * removed; fields may be added within a version. Times named atMs are relative to the start of the measured phase.
+ * Durations are in ms and sizes in bytes.
  */
 import type { Distribution } from '../workload/key-chooser.js';
 import type { OperationType } from '../workload/workloads.js';
@@ -11,9 +12,9 @@ export const RUN_SCHEMA_VERSION = 1;
 export interface RunReport {
   readonly schema: typeof RUN_SCHEMA;
   readonly version: typeof RUN_SCHEMA_VERSION;
-  /** ISO 8601, UTC. */
+  /** The start time in ISO 8601, UTC. */
   readonly startedAt: string;
-  /** The arguments behind `dcache`. */
+  /** The command-line arguments after `dcache`. */
   readonly command: string;
   readonly dcacheVersion: string;
   readonly machine: Machine;
@@ -22,24 +23,24 @@ export interface RunReport {
   readonly load: LoadDescription;
   readonly warmUpMs: number;
   readonly durationMs: number;
-  /** Length of an element of `timeline`. */
+  /** The duration of one element of `timeline`. */
   readonly windowMs: number;
-  /** Requests due in the measured part, of all kinds together. */
+  /** The figures for all requests that were due in the measured phase, across operation types. */
   readonly total: OperationFigures;
   readonly byOperation: Readonly<Partial<Record<OperationType, OperationFigures>>>;
-  /** Longest time without an answer, the one from the last answer to the end included. */
+  /** The longest interval without a reply, including the interval from the last reply to the end. */
   readonly longestStallMs: number;
-  /** When that began. */
+  /** The start of the longest stall. */
   readonly longestStallAtMs: number;
   readonly timeline: readonly TimelineWindow[];
   readonly nodes: readonly NodeSeries[];
-  /** Of the process that sends the requests. */
+  /** The samples of the load generator process. */
   readonly driver: { readonly samples: readonly ProcessSample[] };
   readonly faults: readonly FaultRecord[];
   readonly recoveries: readonly Recovery[];
-  /** Once loaded and settled, before the first measured request. */
+  /** The memory after loading and settling, before the first measured request. */
   readonly memory: MemoryFigures;
-  /** The same after the last one. */
+  /** The memory after the last measured request. */
   readonly memoryAfter: MemoryFigures;
 }
 
@@ -49,29 +50,29 @@ export interface Machine {
   readonly memoryBytes: number;
   readonly platform: string;
   readonly node: string;
-  /** One-minute load average when the run began: what else the machine had to do. */
+  /** The one-minute load average at the start of the run, which shows the machine's other load. */
   readonly loadAverage: number;
-  /** Whether requests come from a machine that also runs nodes. */
+  /** Whether the load generator runs on a machine that also runs nodes. */
   readonly sharedWithNodes: boolean;
 }
 
 export interface TargetDescription {
-  /** `spawned`: started for this run and stopped after it. */
+  /** `spawned` means that the cluster was started for this run and stopped afterwards. */
   readonly kind: 'spawned' | 'running';
   readonly mode: 'ecc' | 'raft';
   readonly nodes: number;
-  /** ecc mode only. */
+  /** The erasure code's parameters, in ecc mode only. */
   readonly k?: number;
   readonly m?: number;
-  /** Nodes that may fail without a loss and without an end of service. */
+  /** The number of nodes that may fail without loss of data or availability. */
   readonly tolerates: number;
-  /** Whether all traffic goes through proxies, which `--cut` needs and which costs time. */
+  /** Whether all traffic goes through proxies, which `--cut` requires and which adds latency. */
   readonly proxied: boolean;
 }
 
 export interface WorkloadDescription {
   readonly name: string;
-  /** Percent. */
+  /** The share of each operation type, in percent. */
   readonly mix: Readonly<Partial<Record<OperationType, number>>>;
   readonly distribution: Distribution;
   readonly keys: number;
@@ -80,7 +81,10 @@ export interface WorkloadDescription {
   readonly seed: number;
 }
 
-/** In the open loop latencies count from when a request was due (corrected for coordinated omission). */
+/**
+ * The load model. In the open loop, latency is measured from when a request was due, which corrects for coordinated
+ * omission.
+ */
 export type LoadDescription =
   | { readonly type: 'closed'; readonly clients: number }
   | { readonly type: 'open'; readonly perSecond: number };
@@ -93,23 +97,23 @@ export interface LatencySummary {
   readonly p99Ms: number;
   readonly p999Ms: number;
   readonly maxMs: number;
-  /** [percentile, ms], ascending. */
+  /** Pairs of [percentile, ms] in ascending order. */
   readonly curve: readonly (readonly [number, number])[];
 }
 
 export interface OperationFigures {
   readonly answered: number;
-  /** Answered within the measured part, a second. */
+  /** The replies per second within the measured phase. */
   readonly perSecond: number;
-  /** Gets and scans that did not find a key that had been written. */
+  /** The number of gets and scans that missed a key that had been written. */
   readonly missing: number;
-  /** By error code. Their time is in no latency. */
+  /** The number of failed requests by error code. They are excluded from the latencies. */
   readonly failed: Readonly<Record<string, number>>;
   readonly latency: LatencySummary;
 }
 
 export interface TimelineWindow {
-  /** Beginning of the window. */
+  /** The start of the window. */
   readonly atMs: number;
   readonly answered: number;
   readonly failed: number;
@@ -120,7 +124,7 @@ export interface TimelineWindow {
 
 export interface ProcessSample {
   readonly atMs: number;
-  /** Processors kept busy since the sample before; 1 is one whole processor. */
+  /** The CPU usage since the previous sample, where 1 is one fully busy core. */
   readonly cpus: number;
   readonly residentBytes: number;
 }
@@ -130,16 +134,22 @@ export interface NodeSeries {
   readonly samples: readonly NodeSample[];
 }
 
-/** What is not known is null: CPU and memory of processes on other machines, the store of a node that does not answer. */
+/**
+ * One sample of a node. Unknown values are null: the CPU and memory of processes on other machines, and the store of a
+ * node that does not respond.
+ */
 export interface NodeSample {
   readonly atMs: number;
   readonly up: boolean;
   readonly cpus: number | null;
   readonly residentBytes: number | null;
-  /** Held by the store, by the node's own accounting, and what for. */
+  /** The bytes held by the store, by the node's own accounting: in total and by purpose. */
   readonly storeBytes: number | null;
   readonly storeBytesFor: Readonly<Record<string, number>> | null;
-  /** A second, of all sockets, since the sample before; of these to other nodes (null behind proxies). Null where `ss` (iproute2) is not at hand. */
+  /**
+   * The bytes per second since the previous sample, over all sockets and to other nodes only (null behind proxies). All
+   * are null if `ss` (iproute2) is unavailable.
+   */
   readonly sentPerSecond: number | null;
   readonly receivedPerSecond: number | null;
   readonly sentToNodesPerSecond: number | null;
@@ -152,24 +162,26 @@ export interface FaultRecord {
   readonly atMs: number;
 }
 
-/** From the restart of a node until every node served and held all that it has to hold again. */
+/** The interval from a node's restart until every node was serving and the cluster was fully redundant again. */
 export interface Recovery {
   readonly nodeId: string;
   readonly restartedAtMs: number;
-  /** Null: not before the run was over. */
+  /** When the cluster was fully redundant again, or null if the run ended first. */
   readonly wholeAtMs: number | null;
 }
 
 export interface MemoryFigures {
   readonly entries: number;
-  /** Of keys and values of these entries, once. */
+  /** The size of one copy of these entries' keys and values. */
   readonly payloadBytes: number;
-  /** What no code of these parameters can go below: n/k × payload in ecc mode, n × payload in raft mode. */
+  /**
+   * The theoretical minimum for any code with these parameters: n/k × payload in ecc mode, n × payload in raft mode.
+   */
   readonly floorBytes: number;
-  /** What full copies would take that tolerate as many failures: (tolerates + 1) × payload. */
+  /** The memory that full replication would need to tolerate as many failures: (tolerates + 1) × payload. */
   readonly replicationBytes: number;
   readonly storeBytes: number;
   readonly storeBytesFor: Readonly<Record<string, number>>;
-  /** Of all node processes; null where they are on other machines. */
+  /** The resident memory of all node processes, or null if they are on other machines. */
   readonly residentBytes: number | null;
 }

@@ -1,4 +1,4 @@
-/** dcache itself, as one of those that are compared. */
+/** Starts dcache itself as one of the compared systems. */
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { SpawnedCluster } from '../cluster/spawned-cluster.js';
 import { describeShape, toleratedFailures, type ClusterShape } from '../cluster/shape.js';

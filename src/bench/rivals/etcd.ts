@@ -1,6 +1,6 @@
 /**
- * An etcd of real processes, and its KV service through unary calls of grpc-js to its leader. Requests are written by hand
- * and replies are not decoded further than needed, which is in etcd's favour.
+ * Runs an etcd cluster of real processes and calls its leader's KV service with unary grpc-js calls. Requests are
+ * encoded by hand and replies are decoded only as far as needed, which favours etcd.
  */
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { join } from 'node:path';
@@ -15,10 +15,10 @@ const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const TIMEOUT_MS = 10_000;
-/** The default of 2 GiB is soon reached by a benchmark. */
+/** The storage quota. A benchmark quickly reaches the default of 2 GiB. */
 const QUOTA_BYTES = 8 * 1024 ** 3;
 
-/** The version line of the etcd that is installed, undefined when there is none. */
+/** Returns the version line of the installed etcd, or undefined if it is not installed. */
 export function etcdVersion(): string | undefined {
   return versionOf('etcd');
 }
@@ -55,12 +55,12 @@ export class EtcdCluster implements Contender {
     return this.nodes.map(({ pid }) => pid);
   }
 
-  /** Field 1 is the key, field 2 the value. */
+  /** Sets a key. Field 1 of the request is the key and field 2 is the value. */
   async set(key: Uint8Array, value: Uint8Array): Promise<void> {
     await this.call(PUT, new BinaryWriter().uint32(10).bytes(key).uint32(18).bytes(value).finish());
   }
 
-  /** Linearizable, which is what etcd does unless asked for less. Field 4 of the reply is how many keys there are. */
+  /** Performs a linearizable read, which is etcd's default. Field 4 of the reply is the number of keys. */
   async get(key: Uint8Array): Promise<boolean> {
     const reply = await this.call(RANGE, new BinaryWriter().uint32(10).bytes(key).finish());
     return fieldOf(new BinaryReader(reply), 4, (reader) => reader.uint64().toString()) === '1';
@@ -70,7 +70,10 @@ export class EtcdCluster implements Contender {
     return (await Promise.all(keys.map((key) => this.get(key)))).filter((found) => found).length;
   }
 
-  /** On disk, not in memory: the databases of all nodes, pages that are free left out (field 9 of a status). */
+  /**
+   * Returns the size of all nodes' databases without free pages (field 9 of a status reply). This is disk space, not
+   * memory.
+   */
   async heldBytes(): Promise<number> {
     return (await this.databaseBytes()) - this.emptyBytes;
   }
@@ -113,7 +116,7 @@ export class EtcdCluster implements Contender {
   }
 }
 
-/** Without the proxy that the environment may name: grpc-js would ask it for 127.0.0.1 as well. */
+/** Opens a channel that ignores any proxy set in the environment, which grpc-js would use even for 127.0.0.1. */
 export function openEtcdChannel(address: string): Client {
   return new Client(address, credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 });
 }
@@ -126,7 +129,10 @@ async function findLeader(channels: readonly Client[]): Promise<Client | undefin
   return undefined;
 }
 
-/** StatusResponse: field 1 is the header, whose field 2 is the member's id; field 4 is the id of the leader. */
+/**
+ * Returns whether a StatusResponse comes from the leader. Field 1 is the header, whose field 2 is the member's id;
+ * field 4 is the leader's id.
+ */
 function leads(status: Buffer): boolean {
   const header = fieldOf(new BinaryReader(status), 1, (reader) => reader.bytes());
   const leader = fieldOf(new BinaryReader(status), 4, (reader) => reader.uint64().toString());

@@ -1,13 +1,13 @@
-/** memcached, one process, through memjs. It keeps no second copy of anything: its failure loses everything. */
+/** Runs a single memcached process and accesses it through memjs. It has no redundancy, so a failure loses all data. */
 import { join } from 'node:path';
 import { freePorts } from '../cluster/free-ports.js';
 import { NodeProcess } from '../cluster/node-process.js';
 import { makeTemporaryFolder, removeTemporaryFolder } from '../cluster/temporary-folder.js';
 import { missingClient, untilReady, versionOf, type Contender } from './rival.js';
 
-/** In MiB, so that nothing is evicted. */
+/** The capacity in MiB, large enough that nothing is evicted. */
 const CAPACITY_MIB = 4096;
-/** Longest item: the largest value of dcache does not fit, 1 MiB and its key does. */
+/** The maximum item size. It fits a 1 MiB value with its key, but not dcache's largest value. */
 const ITEM_SIZE = '8m';
 const TIMEOUT_SECONDS = 10;
 
@@ -15,7 +15,7 @@ export function memcachedVersion(): string | undefined {
   return versionOf('memcached');
 }
 
-/** Rejects with CONFIG_INVALID where memjs is missing. */
+/** Starts memcached. Rejects with CONFIG_INVALID if memjs is not installed. */
 export async function startMemcached(signal: AbortSignal): Promise<Contender> {
   const { default: memjs } = await import('memjs').catch((error: unknown) => {
     throw missingClient('memjs', 'memcached', error);

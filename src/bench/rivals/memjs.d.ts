@@ -1,4 +1,4 @@
-/** The part of memjs that is used here; the package brings no types. */
+/** Declares the part of memjs that is used here, since the package ships no types. */
 declare module 'memjs' {
   export interface MemjsClient {
     get(key: Uint8Array | string): Promise<{ value: Buffer | null }>;

@@ -1,7 +1,8 @@
 /**
- * Sets of Redis that are answered when WAIT says that all replicas have them. WAIT speaks of all that its connection has written, and
- * blocks it until then. So either each request that is under way has a connection, as in an application with a pool of them
- * (`OwnConnections`), or sets are gathered on one, and all that come while a WAIT is under way share the next one (`SharedWaits`).
+ * Implements Redis SETs that complete when WAIT reports that all replicas have them. WAIT covers everything that its
+ * connection has written and blocks the connection until then. So either each in-flight request has its own connection,
+ * as in an application with a connection pool (`OwnConnections`), or SETs are batched on one connection, and all that
+ * arrive during a WAIT share the next one (`SharedWaits`).
  */
 import type { Redis } from 'ioredis';
 import { DcacheError } from '../../base/errors.js';
@@ -9,7 +10,7 @@ import { DcacheError } from '../../base/errors.js';
 const WAIT_TIMEOUT_MS = 5_000;
 
 export interface AcknowledgedSets {
-  /** Rejects with OUTCOME_UNKNOWN when not all replicas have it in time. */
+  /** Sets a key. Rejects with OUTCOME_UNKNOWN unless all replicas acknowledge it in time. */
   set(key: Buffer, value: Buffer): Promise<void>;
   close(): void;
 }
@@ -21,14 +22,17 @@ interface WaitingSet {
   readonly reject: (error: unknown) => void;
 }
 
-/** One pipeline with one WAIT at a time. */
+/** Sends SETs through one pipeline, with one WAIT at a time. */
 export class SharedWaits implements AcknowledgedSets {
   private readonly client: Redis;
   private readonly replicas: number;
   private waiting: WaitingSet[] = [];
   private flushing = false;
 
-  /** Takes the connection over. @param replicas 0: none is waited for */
+  /**
+   * Takes ownership of the connection.
+   * @param replicas The number of replicas to wait for; 0 disables waiting.
+   */
   constructor(client: Redis, replicas: number) {
     this.client = client;
     this.replicas = replicas;
@@ -74,14 +78,17 @@ export class SharedWaits implements AcknowledgedSets {
   }
 }
 
-/** A connection for each request under way, gets as well, and a WAIT for each set. */
+/** Uses one connection per in-flight request, including GETs, and one WAIT per SET. */
 export class OwnConnections implements AcknowledgedSets {
   private readonly clients: readonly Redis[];
   private readonly free: Redis[];
   private readonly replicas: number;
   private readonly queue: ((client: Redis) => void)[] = [];
 
-  /** Takes the connections over. @param clients as many as requests may be under way; further ones wait */
+  /**
+   * Takes ownership of the connections.
+   * @param clients One connection per request that may be in flight. Further requests wait.
+   */
   constructor(clients: readonly Redis[], replicas: number) {
     this.clients = clients;
     this.free = [...clients];
@@ -116,7 +123,7 @@ export class OwnConnections implements AcknowledgedSets {
   }
 }
 
-/** @param reached what WAIT has answered */
+/** @param reached The reply to WAIT. */
 function checkReached(reached: unknown, replicas: number): void {
   if (typeof reached === 'number' && reached >= replicas) return;
   throw new DcacheError('OUTCOME_UNKNOWN', `${String(reached)} of ${replicas} replicas of redis have the value`);

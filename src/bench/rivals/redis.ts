@@ -1,8 +1,9 @@
 /**
- * Redis, alone or a primary with replicas, through ioredis. All gets of a turn of the event loop travel as one
- * pipeline, as dcache's client does it, unless each request is to have a connection of its own.
+ * Runs Redis, standalone or as a primary with replicas, and accesses it through ioredis. All GETs of one event-loop
+ * iteration are sent as one pipeline, as in dcache's client, unless each request has its own connection.
  *
- * With replicas a set is answered when WAIT says that all of them have it (redis-waits.ts). This replicates; it does not fail over by itself.
+ * With replicas, a SET completes when WAIT reports that all of them have it (redis-waits.ts). This setup replicates but
+ * has no automatic failover.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,8 +19,9 @@ export function redisVersion(): string | undefined {
 }
 
 /**
- * @param replicas 0: Redis alone, which tolerates nothing.
- * @param connections for requests that each have one, and for each set a WAIT; 0: they share connection and WAIT.
+ * @param replicas The number of replicas; 0 means standalone Redis, which tolerates no failure.
+ * @param connections The pool size if each request has its own connection and each SET its own WAIT; 0 if requests
+ *   share both.
  */
 export async function startRedis(replicas: number, connections: number, signal: AbortSignal): Promise<Contender> {
   const { Redis } = await import('ioredis');
@@ -83,12 +85,15 @@ export async function startRedis(replicas: number, connections: number, signal: 
   };
 }
 
-/** Processes of Redis, alone or a primary with replicas. Nothing is written to disk unless that is asked for: no snapshots, no append-only file. */
+/**
+ * The processes of a standalone Redis or of a primary with replicas. Snapshots and the append-only file are disabled
+ * unless requested.
+ */
 export interface RedisServers {
-  /** Of 127.0.0.1, the primary's first. */
+  /** The ports on 127.0.0.1, the primary's first. */
   readonly ports: readonly number[];
   readonly pids: readonly number[];
-  /** Ends the processes and removes their folder. Idempotent. */
+  /** Kills the processes and removes their directory. Idempotent. */
   readonly stop: () => Promise<void>;
 }
 
@@ -111,9 +116,11 @@ export interface TlsFiles {
 }
 
 /**
- * Resolves when all replicas follow.
- * @param replicas 0: the primary alone. @param tls the servers speak nothing else then. @param ofPrimary further flags
- * @param program a server that takes the flags of Redis, such as `valkey-server`
+ * Starts the servers and resolves when all replicas are replicating.
+ * @param replicas The number of replicas; 0 starts only the primary.
+ * @param tls If given, the servers accept only TLS.
+ * @param ofPrimary Additional flags for the primary.
+ * @param program A server that accepts Redis flags, such as `valkey-server`.
  */
 export async function startRedisServers(
   replicas: number,

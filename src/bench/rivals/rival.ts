@@ -1,32 +1,40 @@
-/** A system that dcache is compared with, as a benchmark sees it: started by it on free loopback ports, stopped and removed by it. */
+/**
+ * The benchmark's interface to a system that dcache is compared with. The benchmark starts the system on free loopback
+ * ports, and stops and removes it.
+ */
 import { spawnSync } from 'node:child_process';
 import { DcacheError } from '../../base/errors.js';
 import type { CacheConnection } from '../run/cache-connection.js';
 
 export interface Contender extends CacheConnection {
-  /** How it is called in tables: "ecc RS(3,2)", "redis, 2 replicas, WAIT 2". */
+  /** The name shown in tables, such as "ecc RS(3,2)" or "redis, 2 replicas, WAIT 2". */
   readonly name: string;
   readonly version: string;
-  /** Nodes that may fail at once without a loss of acknowledged writes. */
+  /** The number of nodes that may fail simultaneously without loss of acknowledged writes. */
   readonly tolerates: number;
   readonly processes: number;
-  /** What the entries are held in, by its own accounting, all processes together; bytes that nothing was loaded into left out. */
+  /**
+   * Returns the bytes that hold the entries across all processes, by the system's own accounting, excluding what the
+   * empty system uses.
+   */
   heldBytes(): Promise<number>;
   readonly pids: readonly number[];
-  /** Closes connections, ends processes, removes data. Idempotent. */
+  /** Closes connections, kills the processes and removes their data. Idempotent. */
   close(): Promise<void>;
 }
 
 const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 100;
 
-/** The first line of `program --version`, undefined where it is not installed. */
+/** Returns the first line of `program --version`, or undefined if the program is not installed. */
 export function versionOf(program: string): string | undefined {
   const { status, stdout } = spawnSync(program, ['--version'], { encoding: 'utf8' });
   return status === 0 ? stdout.split('\n')[0]?.trim() : undefined;
 }
 
-/** Waits until `condition` gives something. Rejects with UNREACHABLE after 30 s, and with the signal's reason. */
+/**
+ * Polls until `condition` returns a value. Rejects with UNREACHABLE after 30 s, or with the signal's reason on abort.
+ */
 export async function untilReady<T>(
   what: string,
   signal: AbortSignal,
@@ -43,7 +51,10 @@ export async function untilReady<T>(
   }
 }
 
-/** A client library that is there in a clone only: published, dcache does not bring it along. */
+/**
+ * Creates the error for a missing client library that a source checkout has but the published package does not depend
+ * on.
+ */
 export function missingClient(library: string, rival: string, cause: unknown): DcacheError {
   return new DcacheError(
     'CONFIG_INVALID',

@@ -1,13 +1,13 @@
-/** What every system that is measured can be asked for, and dcache's answer to it. */
+/** Defines the operations that every benchmarked system supports, and implements them for dcache. */
 import type { ClientCredentials } from '../../security/client-dialer.js';
 import { bufferCodec } from '../../client/codec.js';
 import { DcacheClient } from '../../client/client.js';
 
 export interface CacheConnection {
-  /** Whether the key was there. */
+  /** Reads a key and returns whether it exists. */
   get(key: Buffer): Promise<boolean>;
   set(key: Buffer, value: Buffer): Promise<void>;
-  /** How many of them were there. */
+  /** Reads the keys and returns how many of them exist. */
   getMany(keys: readonly Buffer[]): Promise<number>;
   close(): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** Where a benchmark was run, for whoever reads its figures later. */
+/** Describes the machine on which a benchmark ran, for later readers of its results. */
 import { cpus, loadavg, totalmem } from 'node:os';
 import type { Machine } from '../report/run-report.js';
 

@@ -1,4 +1,4 @@
-/** What a cluster holds for the entries of a benchmark, beside what it could not do without. */
+/** Measures the memory that a cluster holds for a benchmark's entries, next to the theoretical minimum. */
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { residentBytesOf } from '../measure/proc.js';
 import type { MemoryFigures, TargetDescription } from '../report/run-report.js';
@@ -6,14 +6,17 @@ import { KEY_BYTES } from '../workload/entries.js';
 import { pause } from './stop-signals.js';
 import type { RunTarget } from './run-target.js';
 
-/** Bytes that only wait to be applied everywhere are not what a cluster holds for its entries. */
+/**
+ * The number of polls for which memory must be unchanged, so that bytes still waiting to be applied on all nodes are
+ * not counted.
+ */
 const SETTLED_POLLS = 2;
 const POLL_MS = 300;
 const SETTLE_DEADLINE_MS = 15_000;
 
 /**
- * What is held once it stays the same, or after 15 s.
- * @param base held before the entries were loaded, by other entries; undefined when there are no others.
+ * Returns the memory held once it is stable, or after 15 s.
+ * @param base The report from before loading, which accounts for other entries; undefined if there are none.
  */
 export async function settledMemory(
   target: RunTarget,

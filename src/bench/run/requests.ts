@@ -1,11 +1,11 @@
-/** Carries the requests of a workload out on a connection, and loads its keys. */
+/** Executes a workload's requests on a connection, and loads its keys. */
 import { assertNever } from '../../base/assert.js';
 import type { Values } from '../workload/entries.js';
 import { keyOf } from '../workload/entries.js';
 import type { BenchRequest, KeySpace } from '../workload/request-stream.js';
 import type { CacheConnection } from './cache-connection.js';
 
-/** @returns how many keys that had been written were not there. */
+/** @returns The number of previously written keys that were missing. */
 export async function execute(
   connection: CacheConnection,
   { type, key, count }: BenchRequest,
@@ -41,7 +41,10 @@ const BATCH_BYTES = 1024 * 1024;
 const MAX_BATCH = 256;
 const BATCHES_UNDER_WAY = 4;
 
-/** Runs `work` for the numbers from 0 to `count`, exclusive, in batches that fit `bytes` each into a bounded amount of memory. */
+/**
+ * Runs `work` for the numbers from 0 up to but excluding `count`, in batches sized so that items of `bytes` bytes each
+ * use bounded memory.
+ */
 export async function inBatches(
   count: number,
   bytes: number,

@@ -1,6 +1,6 @@
 /**
- * One run of `dcache bench run`: loads the keys, warms up, measures, and puts the report together. Faults are carried out and the nodes
- * looked at meanwhile.
+ * Performs one `dcache bench run`: loads the keys, warms up, measures and assembles the report. Meanwhile it injects
+ * faults and samples the nodes.
  */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { committedIn, isFullyRedundant } from '../../cluster/redundancy.js';
@@ -36,25 +36,28 @@ export interface RunPlan {
   readonly timeoutMs: number;
   readonly seed: number;
   readonly faults: readonly FaultStep[];
-  /** Leave the keys in a cluster that was not started for the run. */
+  /** Whether to leave the keys in a cluster that was not started for the run. */
   readonly keep: boolean;
   readonly command: string;
   readonly dcacheVersion: string;
 }
 
-/** For whoever looks on. */
+/** Progress callbacks for an observer of the run. */
 export interface RunEvents {
-  /** Loading: `done` of `total` keys. Measuring: ms, the warm-up included. */
+  /** Reports `done` of `total`, in keys while loading and in ms, including the warm-up, while measuring. */
   readonly onProgress: (phase: 'load' | 'measure', done: number, total: number, note: string) => void;
   readonly onFault: (step: FaultStep) => void;
   readonly onWhole: (recovery: Recovery) => void;
 }
 
-/** So that a client whose requests fail at once does not spin. */
+/** Keeps a client whose requests fail immediately from spinning. */
 const PAUSE_AFTER_FAILURE_MS = 10;
 const PROGRESS_MS = 200;
 
-/** Rejects with the signal's reason when it is aborted; keys in a running cluster are removed then, too. */
+/**
+ * Runs the benchmark. Rejects with the signal's reason on abort, and removes the keys from an existing cluster in that
+ * case too.
+ */
 export async function runBenchmark(
   target: RunTarget,
   plan: RunPlan,
@@ -108,7 +111,7 @@ export async function runBenchmark(
   }
 }
 
-/** Every key has one writer while it is loaded, so that a write may be sent again. */
+/** Loads the keys. Each key has a single writer during loading, so writes are safe to retry. */
 async function loadKeys(
   { client }: DcacheConnection,
   workload: Workload,
@@ -215,7 +218,10 @@ function drive(load: LoadDescription, startsAtMs: number, span: Span, send: Send
     : openLoop(load.perSecond, startsAtMs, span, send);
 }
 
-/** What is still under way when `over` is aborted has been given up on purpose. */
+/**
+ * Awaits `work` and ignores its failure once `over` is aborted, since work still in progress then was abandoned on
+ * purpose.
+ */
 async function unlessAborted(work: Promise<void>, over: AbortSignal): Promise<void> {
   try {
     await work;
@@ -224,7 +230,7 @@ async function unlessAborted(work: Promise<void>, over: AbortSignal): Promise<vo
   }
 }
 
-/** Rejects when `work` does, and never resolves. */
+/** Returns a promise that rejects when `work` does and never resolves. */
 function failureOf(work: Promise<void>): Promise<never> {
   return new Promise((_, reject) => void work.catch(reject));
 }
@@ -236,7 +242,10 @@ interface FaultEvents {
   readonly onWhole: (recovery: Recovery) => void;
 }
 
-/** Carries planned faults out at their times, and watches how long the cluster takes to be whole again after a restart. */
+/**
+ * Injects planned faults on schedule, and measures how long the cluster takes to become fully redundant after a
+ * restart.
+ */
 class FaultRunner {
   readonly faults: FaultRecord[] = [];
   private readonly recovered: Recovery[] = [];
@@ -244,7 +253,7 @@ class FaultRunner {
   private readonly beginsAtMs: number;
   private readonly events: FaultEvents;
 
-  /** @param beginsAtMs when the measured part begins, on `performance`'s clock. */
+  /** @param beginsAtMs The start of the measured phase, on the `performance` clock. */
   constructor(target: RunTarget, beginsAtMs: number, events: FaultEvents) {
     this.target = target;
     this.beginsAtMs = beginsAtMs;
@@ -255,7 +264,7 @@ class FaultRunner {
     return this.recovered;
   }
 
-  /** Resolves when the last step has been carried out, and all that was restarted is whole or `signal` is aborted. */
+  /** Resolves when the last step has run and either every restarted node is back in sync or `signal` is aborted. */
   async run(steps: readonly FaultStep[], signal: AbortSignal): Promise<void> {
     const watches: Promise<void>[] = [];
     for (const step of steps) {

@@ -1,4 +1,4 @@
-/** The cluster that a run is against: one that runs already, or one that is started for it. */
+/** The cluster that a run targets: either an existing one or one started for the run. */
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { fetchClusterReport } from '../../grpc/cluster-client.js';
 import { clientDialer, type ClientCredentials } from '../../security/client-dialer.js';
@@ -15,12 +15,12 @@ export interface RunTarget {
   readonly description: TargetDescription;
   readonly nodeIds: readonly string[];
   readonly endpoints: readonly string[];
-  /** How to connect to them. */
+  /** The credentials for connecting to the endpoints. */
   readonly credentials?: ClientCredentials;
-  /** Undefined while no node answers. */
+  /** Fetches the cluster report. Resolves with undefined while no node responds. */
   report(): Promise<ClusterReport | undefined>;
   pids(report: ClusterReport | undefined): ReadonlyMap<string, number>;
-  /** Whether this run started its nodes and may do things to them. */
+  /** Injects a fault. Defined only if this run started the nodes. */
   readonly execute: ((step: FaultStep) => Promise<void>) | undefined;
   stop(): Promise<void>;
 }
@@ -28,12 +28,12 @@ export interface RunTarget {
 const ASK_TIMEOUT_MS = 2_000;
 
 export interface SpawnTargetOptions {
-  /** Puts a proxy in front of every node, which `cut` needs. */
+  /** Puts a proxy in front of every node, which `cut` requires. */
   readonly proxied: boolean;
   readonly signal: AbortSignal;
 }
 
-/** Rejects with INVALID_ARGUMENT where links cannot be cut. */
+/** Starts a cluster for the run. Rejects with INVALID_ARGUMENT if links cannot be cut on this platform. */
 export async function spawnTarget(shape: ClusterShape, options: SpawnTargetOptions): Promise<RunTarget> {
   const { proxied, signal } = options;
   if (proxied) LinkProxies.refuseWhereImpossible();
@@ -49,7 +49,10 @@ export async function spawnTarget(shape: ClusterShape, options: SpawnTargetOptio
   };
 }
 
-/** Rejects with UNREACHABLE when nobody answers at these addresses, NOT_ENOUGH_NODES when the cluster does not serve. */
+/**
+ * Connects to an existing cluster. Rejects with UNREACHABLE if no endpoint responds, or with NOT_ENOUGH_NODES if the
+ * cluster is not serving.
+ */
 export async function runningTarget(
   endpoints: readonly string[],
   credentials: ClientCredentials = {},

@@ -1,8 +1,11 @@
-/** Ctrl-C during a benchmark: what was started is stopped and removed, then the command ends. A second one ends at once. */
+/**
+ * Handles Ctrl-C during a benchmark: everything that was started is stopped and removed, and then the command exits. A
+ * second Ctrl-C exits immediately.
+ */
 import { handleStopSignals } from '../../system/stop-signals.js';
 import { DcacheError } from '../../base/errors.js';
 
-/** Runs `work`, whose signal is aborted with CANCELLED when this process is asked to stop. */
+/** Runs `work` with a signal that is aborted with CANCELLED when this process receives a stop signal. */
 export async function untilStopped<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController();
   const stopHandling = handleStopSignals({

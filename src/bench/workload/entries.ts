@@ -1,4 +1,4 @@
-/** Keys and values of a benchmark: made from their number, so that neither is kept. */
+/** Derives a benchmark's keys and values from their number, so that neither has to be stored. */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
@@ -8,16 +8,19 @@ export interface EntrySize {
   readonly valueBytes: number;
 }
 
-/** Begins every key that `dcache bench` writes, so that it can be told from others in a cluster that is in use. */
+/** The prefix of every key that `dcache bench` writes, which distinguishes it from other keys in a live cluster. */
 export const KEY_PREFIX = 'bench:';
-/** Prefix and ten digits. */
+/** The length of a key: the prefix plus ten digits. */
 export const KEY_BYTES = 16;
-/** Values are windows of noise that no compression makes smaller; this many bytes are drawn once. */
+/** Values are windows into incompressible random bytes. This many bytes are generated once. */
 const NOISE_BYTES = 64 * 1024;
-/** Between the windows of neighbours: a prime, so that neighbours differ. */
+/** The offset between the windows of consecutive values. It is prime, so that neighbouring values differ. */
 const STRIDE = 61;
 
-/** @param valueBytes 0 to the largest value. Throws VALUE_TOO_LARGE. */
+/**
+ * Validates a value size. Throws VALUE_TOO_LARGE.
+ * @param valueBytes From 0 to the maximum value size.
+ */
 export function checkValueBytes(valueBytes: number): number {
   if (Number.isInteger(valueBytes) && valueBytes >= 0 && valueBytes <= LIMITS.maxValueBytes) return valueBytes;
   throw new DcacheError(
@@ -26,7 +29,7 @@ export function checkValueBytes(valueBytes: number): number {
   );
 }
 
-/** Of exactly `keyBytes` bytes, or as many as the digits need. */
+/** Returns a key of exactly `keyBytes` bytes, or longer if its digits do not fit. */
 export function plainKeyOf({ keyBytes }: EntrySize, n: number): Buffer {
   return Buffer.from(String(n).padStart(keyBytes, '0'));
 }
@@ -35,7 +38,7 @@ export function keyOf(n: number): Buffer {
   return Buffer.from(KEY_PREFIX + String(n).padStart(KEY_BYTES - KEY_PREFIX.length, '0'));
 }
 
-/** Values of one length. */
+/** Generates values of a fixed length. */
 export class Values {
   private readonly noise: Buffer;
   private readonly valueBytes: number;
@@ -47,7 +50,7 @@ export class Values {
     for (let i = 0; i + 4 <= this.noise.length; i += 4) this.noise.writeUInt32LE(prng.uint32(), i);
   }
 
-  /** The bytes are shared with others; they never change. */
+  /** Returns value number `n`. Its bytes are shared with other values and never change. */
   of(n: number): Buffer {
     const from = (n * STRIDE) % NOISE_BYTES;
     return this.noise.subarray(from, from + this.valueBytes);

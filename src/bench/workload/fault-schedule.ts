@@ -1,9 +1,9 @@
 /**
- * Faults on schedule, as they are written on the command line:
+ * Parses the fault schedule from the command line:
  *
  *     --kill n2@10s   --restart n2@20s   --pause n3@5s+3s   --cut n1-n2@8s+4s
  *
- * Times count from the beginning of the measured part. A pause or cut becomes two steps, its beginning and its end. Pure.
+ * Times are relative to the start of the measured phase. A pause or cut becomes two steps, its start and its end. Pure.
  */
 import { DcacheError } from '../../base/errors.js';
 
@@ -12,11 +12,11 @@ export type FaultStep =
   | {
       readonly type: 'cut' | 'mend';
       readonly atMs: number;
-      /** Two different nodes; both directions. */
+      /** Two different nodes. The step affects both directions. */
       readonly between: readonly [string, string];
     };
 
-/** The texts of the flags. */
+/** The raw values of the fault flags. */
 export interface FaultFlags {
   readonly kill: readonly string[];
   readonly restart: readonly string[];
@@ -32,8 +32,9 @@ const FOR_A_WHILE = new RegExp(`^${NODE}@${TIME}\\+${TIME}$`);
 const BETWEEN = new RegExp(`^${NODE}-${NODE}@${TIME}\\+${TIME}$`);
 
 /**
- * The steps in the order of their times. Throws INVALID_ARGUMENT for what cannot be understood or carried out.
- * @param nodeIds that there are. @param durationMs of the measured part.
+ * Returns the steps in time order. Throws INVALID_ARGUMENT for a fault that cannot be parsed or executed.
+ * @param nodeIds The nodes of the cluster.
+ * @param durationMs The duration of the measured phase.
  */
 export function planFaults(flags: FaultFlags, nodeIds: readonly string[], durationMs: number): FaultStep[] {
   const steps = [
@@ -60,7 +61,7 @@ export function planFaults(flags: FaultFlags, nodeIds: readonly string[], durati
   return steps;
 }
 
-/** How a step is told, with the node's name: "kill n2", "cut n1-n2". */
+/** Formats a step with its node names, such as "kill n2" or "cut n1-n2". */
 export function describeStep(step: FaultStep): string {
   return `${step.type} ${nodesOf(step).join('-')}`;
 }
@@ -73,7 +74,7 @@ function flagOf({ type }: FaultStep): string {
   return type === 'resume' ? 'pause' : type === 'mend' ? 'cut' : type;
 }
 
-/** Follows what each node and each pair goes through. */
+/** Validates the order of the steps by tracking the state of each node and each pair of nodes. */
 function checkOrder(steps: readonly FaultStep[]): void {
   const state = new Map<string, 'down' | 'paused' | 'cut'>();
   for (const step of steps) {

@@ -1,9 +1,9 @@
 /**
- * Which key a request is about: drawn from 0..keys-1, so that popularity is like in the workloads that people know. Pure.
+ * Chooses the key of a request from 0..keys-1, with the popularity distributions of well-known workloads. Pure.
  *
  * Zipfian ranks are drawn as in Gray et al., "Quickly Generating Billion-Record Synthetic Databases", SIGMOD 1994, with
- * YCSB's exponent of 0.99: rank 0 is the most popular. *Scrambled* spreads the popular ranks over all keys by a hash; *latest*
- * counts the ranks from the newest key backwards.
+ * YCSB's exponent of 0.99. Rank 0 is the most popular. *Scrambled* hashes the popular ranks across all keys; *latest*
+ * counts ranks backwards from the newest key.
  */
 import { assert, assertNever } from '../../base/assert.js';
 import type { Prng } from '../../base/prng.js';
@@ -11,15 +11,18 @@ import type { Prng } from '../../base/prng.js';
 export const DISTRIBUTIONS = ['uniform', 'zipfian', 'latest'] as const;
 export type Distribution = (typeof DISTRIBUTIONS)[number];
 
-/** Exponent of YCSB. */
+/** The Zipfian exponent that YCSB uses. */
 const THETA = 0.99;
 
 export interface KeyChooser {
-  /** @param keys how many there are now, at least 1; never fewer than the last time. @returns 0..keys-1 */
+  /**
+   * @param keys The current number of keys: at least 1, and never fewer than in the previous call.
+   * @returns A key number in 0..keys-1.
+   */
   next(keys: number, prng: Prng): number;
 }
 
-/** @param loaded keys that are there before the first request, at least 1. */
+/** @param loaded The number of keys that exist before the first request, at least 1. */
 export function keyChooser(distribution: Distribution, loaded: number): KeyChooser {
   switch (distribution) {
     case 'uniform':
@@ -38,21 +41,24 @@ export function keyChooser(distribution: Distribution, loaded: number): KeyChoos
   }
 }
 
-/** Uniform in [0, 1), 53 bits. */
+/** Returns a uniform random number in [0, 1) with 53 bits of precision. */
 export function unitInterval(prng: Prng): number {
   return (prng.uint32() * 2 ** 21 + (prng.uint32() >>> 11)) / 2 ** 53;
 }
 
-/** Zipf-distributed ranks. The number of items may grow from call to call, which costs one power for each new one. */
+/**
+ * Draws Zipf-distributed ranks. The number of items may grow between calls, at the cost of one exponentiation per new
+ * item.
+ */
 export class ZipfianRanks {
   private readonly theta: number;
   private readonly alpha: number;
   private readonly zetaOf2: number;
   private items = 0;
-  /** Sum of 1 / i^theta for i from 1 to `items`. */
+  /** The sum of 1 / i^theta for i from 1 to `items`. */
   private zeta = 0;
 
-  /** @param theta exponent, above 0 and below 1. */
+  /** @param theta The exponent, above 0 and below 1. */
   constructor(theta = THETA) {
     assert(theta > 0 && theta < 1, 'the exponent is between 0 and 1');
     this.theta = theta;
@@ -60,7 +66,11 @@ export class ZipfianRanks {
     this.zetaOf2 = 1 + 0.5 ** theta;
   }
 
-  /** @param items at least 1, never fewer than the last time. @param u uniform in [0, 1). @returns 0..items-1 */
+  /**
+   * @param items The number of items: at least 1, and never fewer than in the previous call.
+   * @param u A uniform random number in [0, 1).
+   * @returns A rank in 0..items-1.
+   */
   next(items: number, u: number): number {
     assert(items >= this.items && items >= 1, 'items do not become fewer');
     while (this.items < items) this.zeta += 1 / (++this.items) ** this.theta;
@@ -73,7 +83,7 @@ export class ZipfianRanks {
   }
 }
 
-/** Spreads neighbouring ranks over 0..keys-1 by the finisher of MurmurHash3. Two ranks may meet, as in YCSB. */
+/** Spreads neighbouring ranks over 0..keys-1 with the MurmurHash3 finalizer. Two ranks may collide, as in YCSB. */
 export function scramble(rank: number, keys: number): number {
   let h = rank >>> 0;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);

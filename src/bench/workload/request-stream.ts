@@ -1,29 +1,29 @@
-/** The requests of a workload, one after the other, drawn from a seed; and the keys that there are by now. Pure. */
+/** Generates a workload's request sequence from a seed, and tracks which keys exist so far. Pure. */
 import { Prng } from '../../base/prng.js';
 import { keyChooser, type KeyChooser } from './key-chooser.js';
 import { OPERATIONS, type OperationType, type Workload } from './workloads.js';
 
-/** Keys of a `scan`, at most. */
+/** The maximum number of keys in a `scan`. */
 export const MAX_RANGE = 100;
 
 export interface BenchRequest {
   readonly type: OperationType;
-  /** Number of the key; of a scan, of the first one. */
+  /** The key number. For a scan, it is that of the first key. */
   readonly key: number;
-  /** Keys of a scan, 1 for everything else. */
+  /** The number of keys in a scan, and 1 for all other operations. */
   readonly count: number;
 }
 
 /**
- * Keys are numbered from 0. New ones get the next number; a number counts as written once it and all before it have been, so
- * that nobody looks for a key whose insert is still under way.
+ * Numbers keys from 0 and gives each new key the next number. A number counts as written once it and all lower numbers
+ * are written, so no request reads a key whose insert is still in flight.
  */
 export class KeySpace {
   private given: number;
   private written: number;
   private readonly ahead = new Set<number>();
 
-  /** @param loaded 1 or more, all written. */
+  /** @param loaded The number of keys already written, at least 1. */
   constructor(loaded: number) {
     this.given = loaded;
     this.written = loaded;
@@ -34,7 +34,7 @@ export class KeySpace {
     return this.written;
   }
 
-  /** Keys that may have been written: 0..reserved-1. */
+  /** Keys 0..reserved-1 may have been written. */
   get reserved(): number {
     return this.given;
   }
@@ -43,7 +43,9 @@ export class KeySpace {
     return this.given++;
   }
 
-  /** The insert of that key is over, whatever became of it: one that failed must not hold the others up for ever. */
+  /**
+   * Marks a key's insert as finished, whatever its outcome, so that a failed insert does not block later keys forever.
+   */
   settle(key: number): void {
     this.ahead.add(key);
     while (this.ahead.delete(this.written)) this.written++;
@@ -54,7 +56,7 @@ export class RequestStream {
   private readonly keys: KeySpace;
   private readonly prng: Prng;
   private readonly chooser: KeyChooser;
-  /** Cumulative percent. */
+  /** The cumulative percentage of each operation type. */
   private readonly thresholds: readonly (readonly [number, OperationType])[];
 
   constructor({ mix, distribution }: Pick<Workload, 'mix' | 'distribution'>, keys: KeySpace, seed: number) {

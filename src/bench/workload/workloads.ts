@@ -1,11 +1,11 @@
-/** The workloads that `dcache bench` knows: what kinds of requests, in what proportion, about which keys. Pure. */
+/** Defines the workloads of `dcache bench`: the operation types, their proportions and the key distribution. Pure. */
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Distribution } from './key-chooser.js';
 
 /**
- * `insert` sets a key that is new; `modify` reads a value and then writes it; `scan` reads up to 100 neighbouring keys in one batch: a cache
- * keeps no order of keys, so that the range of YCSB's E is named key by key.
+ * `insert` sets a new key. `modify` reads a value and then writes it. `scan` reads up to 100 consecutive keys in one
+ * batch: a cache has no key order, so the range of YCSB workload E is requested key by key.
  */
 export const OPERATIONS = ['get', 'set', 'insert', 'scan', 'modify'] as const;
 export type OperationType = (typeof OPERATIONS)[number];
@@ -13,17 +13,19 @@ export type OperationType = (typeof OPERATIONS)[number];
 export interface Workload {
   readonly name: string;
   readonly summary: string;
-  /** Percent of the requests; together 100. */
+  /** The share of each operation type in percent. The shares sum to 100. */
   readonly mix: Readonly<Partial<Record<OperationType, number>>>;
   readonly distribution: Distribution;
-  /** Loaded before the first request. */
+  /** The number of keys loaded before the first request. */
   readonly keys: number;
   readonly valueBytes: number;
 }
 
-/** The forerunner of this project was measured with these. */
+/** The parameters with which this project's predecessor was measured. */
 const FORERUNNER = { distribution: 'uniform', keys: 10_000, valueBytes: 100 } as const;
-/** Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", SoCC 2010; the records there have 1 KB. */
+/**
+ * The parameters of Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", SoCC 2010, whose records are 1 KB.
+ */
 const YCSB = { keys: 100_000, valueBytes: 1024 } as const;
 
 export const WORKLOADS: readonly Workload[] = [
@@ -60,7 +62,7 @@ for (const { name, mix } of WORKLOADS) {
   assert(Object.values(mix).reduce((sum, percent) => sum + percent, 0) === 100, `the mix of ${name} is 100%`);
 }
 
-/** Throws INVALID_ARGUMENT with the names that there are. */
+/** Looks up a workload by name. Throws INVALID_ARGUMENT, listing the valid names, if there is none. */
 export function workloadNamed(name: string): Workload {
   const found = WORKLOADS.find((workload) => workload.name === name.toLowerCase());
   if (found !== undefined) return found;

@@ -6,7 +6,7 @@ import { progressMaker, type Progress } from '../output/progress.js';
 import { presentBytes } from '../../base/amounts.js';
 
 const MAX_VALUES = 10_000_000;
-/** Width of the longer of two bars that compare amounts of memory. */
+/** The width of the longer of the two bars that compare memory use. */
 const BAR = 48;
 
 export default class Demo extends BaseCommand {
@@ -38,7 +38,7 @@ export default class Demo extends BaseCommand {
   }
 }
 
-/** Chapters as numbered lines, each with a bar while it lasts. */
+/** Prints the chapters as numbered lines, each with a progress bar while it runs. */
 class Teller implements DemoEvents {
   private readonly say: (line: string) => void;
   private readonly start: (total: number) => Progress;

@@ -83,7 +83,7 @@ function networkProbe(timeoutMs: number, credentials: ClientCredentials): Cluste
   };
 }
 
-/** From the header that every answer of HTTP has. */
+/** Reads a node's wall clock from the Date header of an HTTP response. */
 async function wallClockAt(httpAddress: string, dialer: Dialer, timeoutMs: number): Promise<number> {
   const { host = '', port = 0 } = parseAddress(httpAddress) ?? {};
   const signal = AbortSignal.timeout(timeoutMs);

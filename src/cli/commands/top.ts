@@ -11,7 +11,7 @@ import { reportSource, type ReportSource } from '../report-source.js';
 import { handleInterrupt } from '../../system/stop-signals.js';
 
 const PERIOD_MS = 2_000;
-/** Clears the screen and puts the cursor in its corner. */
+/** Clears the screen and moves the cursor to the top left. */
 const CLEAR = '\u001b[2J\u001b[H';
 const LINES = 40;
 const CTRL_C = '\u0003';
@@ -47,7 +47,7 @@ export default class Top extends BaseCommand {
     return overviewOf(report, activity, Date.now(), reaching);
   }
 
-  /** A cluster that does not answer is part of the show. */
+  /** An unreachable cluster is displayed and is not an error. */
   private async watch(read: () => Promise<Overview>): Promise<void> {
     const leave = onceLeaving();
     for (let left = false; !left && !isStdoutClosed();) {
@@ -63,7 +63,7 @@ export default class Top extends BaseCommand {
   }
 }
 
-/** When somebody types q or Ctrl-C. */
+/** Resolves when the operator types q or Ctrl-C. */
 function onceLeaving(): Promise<true> {
   if (process.stdin.isTTY) process.stdin.setRawMode(true);
   return new Promise((resolve) => {

@@ -1,11 +1,14 @@
-/** Scripts by which a shell completes what people type: commands, and the flags of the command that stands there. Pure. */
+/** Generates shell scripts that complete commands and the flags of the current command. Pure. */
 
 export interface Word {
   readonly word: string;
   readonly description: string;
 }
 
-/** What may follow the words behind `dcache`: of "" topics and commands, of "kv" its commands, of "kv get" its flags. */
+/**
+ * Maps the words typed after `dcache` to their completions: "" to topics and commands, "kv" to its commands, and "kv
+ * get" to its flags.
+ */
 export type Words = ReadonlyMap<string, readonly Word[]>;
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
@@ -15,12 +18,15 @@ export function completionScript(shell: Shell, words: Words): string {
   return { bash, zsh, fish }[shell](words);
 }
 
-/** Flags follow a whole command and whatever was typed behind it. */
+/**
+ * Returns whether the completions are those of a full command, that is, only flags. Flags are offered after the command
+ * and any arguments.
+ */
 function isCommand(words: readonly Word[]): boolean {
   return words.every(({ word }) => word.startsWith('-'));
 }
 
-/** The longest first, so that "kv get" is found before "kv". */
+/** Sorts the entries longest first, so that "kv get" matches before "kv". */
 function byLength(words: Words): readonly (readonly [string, readonly Word[]])[] {
   return [...words].sort(([a], [b]) => b.length - a.length);
 }

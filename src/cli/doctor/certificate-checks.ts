@@ -1,4 +1,4 @@
-/** The certificates that nodes show: whose they are, for which names, and how long they last. */
+/** Checks the certificates that nodes present: their subject, host names and expiry. */
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { checkServerIdentity, connect, type ConnectionOptions, type PeerCertificate } from 'node:tls';
@@ -7,17 +7,17 @@ import { parseAddress } from '../../base/address.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
 const DAY_MS = 86_400_000;
-/** There is time to renew them without hurry. */
+/** The warning period before expiry, long enough for an unhurried renewal. */
 const SOON_DAYS = 30;
 const RENEW = 'dcache tls init --renew, or renew them with their issuer; nodes load new files without a restart';
 
 export interface ShownCertificate {
   readonly certificate: PeerCertificate;
-  /** Why it is not trusted; undefined if it is. */
+  /** The reason why the certificate is not trusted, or undefined if it is trusted. */
   readonly problem: string | undefined;
 }
 
-/** What the node at `address` shows; undefined where there is no TLS. */
+/** Returns the certificate that the node at `address` presents, or undefined if it does not use TLS. */
 export function shownBy(
   address: string,
   own: ConnectionOptions,
@@ -64,7 +64,7 @@ export function checkCertificate(
   return daysLeft < SOON_DAYS ? warning(check, lasts(daysLeft), RENEW) : ok(check, lasts(daysLeft));
 }
 
-/** That of whoever asks. */
+/** Checks the caller's own client certificate. */
 export function checkOwnCertificate(pem: string | Uint8Array, nowMs: number): Finding {
   const check = 'your certificate';
   const { validTo, subject } = new X509Certificate(Buffer.from(pem));

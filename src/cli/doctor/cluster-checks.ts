@@ -1,4 +1,4 @@
-/** What a client needs of a cluster: nodes that answer, enough of them, and clocks that agree. */
+/** Checks what a client needs from a cluster: enough responding nodes, and clocks that agree. */
 import { PERSISTS } from '../../cluster/membership/members.js';
 import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { parseAddress } from '../../base/address.js';
@@ -8,7 +8,7 @@ import { memoryLimitSentence, MORE_DISK, diskProblems, summary } from '../../rep
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 
-/** Wall clocks of nodes that are further apart make keys end visibly early or late when the leader changes. */
+/** If the nodes' wall clocks differ by more than this, keys expire noticeably early or late after a failover. */
 const MAX_SKEW_MS = 2_000;
 
 const TLS_FLAGS =
@@ -19,15 +19,15 @@ const LOGIN = '--user NAME with --password-file FILE, or DCACHE_USER and DCACHE_
 export interface ClusterProbe {
   nodeReport(address: string): Promise<NodeReport>;
   clusterReport(address: string): Promise<ClusterReport>;
-  /** What it shows of itself; undefined where there is no TLS. */
+  /** Returns the certificate that the node presents, or undefined if it does not use TLS. */
   certificate(address: string): Promise<ShownCertificate | undefined>;
-  /** The wall clock of a node in ms since 1970, to the second. */
+  /** Returns a node's wall clock in ms since the Unix epoch, with a resolution of one second. */
   wallClock(httpAddress: string): Promise<number>;
 }
 
 /**
- * One finding an endpoint, then what the cluster says of itself.
- * @param named whether somebody has named the endpoints; of those of the default layout some need not be in use.
+ * Returns one finding per endpoint, followed by findings from the cluster's own report.
+ * @param named Whether the operator specified the endpoints. Those of the default layout need not all be in use.
  */
 export async function checkCluster(
   endpoints: readonly string[],
@@ -49,7 +49,7 @@ export async function checkCluster(
   return [...told, checkService(report), ...memory, ...checkStop(report), ...clocks, ...certificates];
 }
 
-/** One finding, and not one for each place of the default layout. */
+/** Returns a single finding, instead of one for each node of the default layout. */
 function nothingRuns(endpoints: readonly string[]): Finding {
   const message = `no node is reachable at ${endpoints.join(', ')}: no cluster was started here, or it has stopped`;
   return problem('cluster', message, `${START}; if it is elsewhere: --endpoints HOST:PORT,... or DCACHE_ENDPOINTS`);
@@ -76,7 +76,10 @@ async function checkEndpoint(address: string, probe: ClusterProbe): Promise<Find
   }
 }
 
-/** A node that the others miss: what starts it is said of the cluster. */
+/**
+ * Returns whether the finding concerns a node that the cluster reports as down. The cluster's finding then says how to
+ * start it.
+ */
 function isDown({ check, state }: Finding, { nodes }: ClusterReport): boolean {
   return state !== 'ok' && nodes.some(({ up, clientAddress }) => !up && check === checkOf(clientAddress));
 }
@@ -90,7 +93,7 @@ function checkService(report: ClusterReport): Finding {
   return ok('cluster', summary(report));
 }
 
-/** What a stop of all nodes would lose, though nobody has asked for that. */
+/** Warns about data that a shutdown of all nodes would lose, although the operator did not choose that. */
 function checkStop(report: ClusterReport): Finding[] {
   const check = 'persistence';
   const findings = diskProblems(report).map((lack) => warning(check, lack, MORE_DISK));

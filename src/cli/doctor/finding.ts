@@ -1,11 +1,11 @@
-/** What one check of `dcache doctor` has found. */
+/** Defines the result of one check of `dcache doctor`. */
 
 export interface Finding {
   readonly check: string;
-  /** `warning`: works, but not as well as it could. */
+  /** `warning` means that it works, but not as well as it could. */
   readonly state: 'ok' | 'warning' | 'problem';
   readonly message: string;
-  /** The command that fixes it, or what to do where no command does. Undefined when all is well. */
+  /** The command that fixes the finding, or instructions if no command does. Undefined if the check passed. */
   readonly fix: string | undefined;
 }
 
@@ -23,7 +23,7 @@ export function problem(check: string, message: string, fix: string): Finding {
 
 const MARKS = { ok: '✓', warning: '!', problem: '✗' } as const;
 
-/** For people: a line a finding, and the fix below it. */
+/** Formats findings for display: one line each, with the fix below it. */
 export function presentFindings(findings: readonly Finding[]): string {
   const width = Math.max(...findings.map(({ check }) => check.length));
   const lines = findings.flatMap(({ check, state, message, fix }) => [

@@ -1,4 +1,4 @@
-/** What a node needs of this machine: Node, compiled addons, a data folder, ports. */
+/** Checks what a node needs from this machine: Node, native addons, a data directory and ports. */
 import { reasonOf } from '../../base/errors.js';
 import { freeBytesIn } from '../../disk/free-space.js';
 import { constants, type StatsFs } from 'node:fs';
@@ -18,13 +18,16 @@ import { loadAllocator } from '../../system/allocator.js';
 import type { MachineLimits } from '../../system/machine-limits.js';
 
 const require = createRequire(import.meta.url);
-/** Less room than this on the disk of the log is worth a word. */
+/** Less free space than this on the log's disk causes a warning. */
 const LITTLE_ROOM_BYTES = 1024 ** 3;
 const FEW_CLIENTS = 1_000;
-/** Earlier releases get no more security fixes. */
+/** Earlier Node releases no longer receive security fixes. */
 const RECOMMENDED_NODE = 22;
 
-/** An older Node than dcache needs does not get here: bin/dcache says so itself. @param isBuiltIn as in the single executable */
+/**
+ * Checks the Node version. An unsupported version never gets here, because bin/dcache rejects it first.
+ * @param isBuiltIn Whether Node is embedded, as in the single executable.
+ */
 export function checkNode(version: string = process.versions.node, isBuiltIn = isSea()): Finding {
   const name = isBuiltIn ? `${version}, built in` : version;
   if (Number(version.split('.')[0]) >= RECOMMENDED_NODE) return ok('Node', name);
@@ -34,7 +37,9 @@ export function checkNode(version: string = process.versions.node, isBuiltIn = i
   return warning('Node', `${name} works, but no longer receives security fixes`, fix);
 }
 
-/** What a node that is started here derives from the limits of the machine. Limits that do not matter are not mentioned. */
+/**
+ * Reports the settings that a node started here would derive from the machine's limits. Irrelevant limits are omitted.
+ */
 export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[] {
   const findings: Finding[] = [];
   if (memoryBytes < Infinity) {
@@ -52,7 +57,7 @@ export function checkLimits({ memoryBytes, openFiles }: MachineLimits): Finding[
   return findings;
 }
 
-/** @param load loads a compiled addon by name; throws when it cannot be. */
+/** @param load Loads a native addon by name, and throws if it cannot. */
 export function checkAddons(load: (name: string) => unknown = require): Finding[] {
   return [checkLog(load), checkCodec(load), checkAllocator(load)];
 }
@@ -90,7 +95,7 @@ function firstLine(problem: unknown): string {
   return reasonOf(problem).split('\n')[0] ?? '';
 }
 
-/** File systems of other machines, by the type that statfs(2) tells. lmdb maps its file into memory, which they do not keep in step. */
+/** Network file systems, by statfs(2) type. lmdb memory-maps its file, and they do not keep the mapping coherent. */
 const REMOTE: Readonly<Record<number, string>> = {
   0x6969: 'NFS',
   0x517b: 'SMB',
@@ -104,8 +109,9 @@ const REMOTE: Readonly<Record<number, string>> = {
 };
 
 /**
- * @param folder need not exist yet: then what counts is the folder in which it would be made. Nothing is changed.
- * @param look at a file system
+ * Checks the data directory without changing anything.
+ * @param folder Need not exist yet, in which case its nearest existing ancestor is checked.
+ * @param look Returns the statistics of a file system.
  */
 export async function checkDataFolder(
   folder: string,
@@ -149,8 +155,8 @@ async function nearestExisting(path: string): Promise<string> {
 }
 
 /**
- * The ports of the first places of the default layout: free, or taken by a node of dcache.
- * @param runsNode whether a node answers at a client address.
+ * Checks that the ports of the first nodes of the default layout are free or in use by a dcache node.
+ * @param runsNode Returns whether a node responds at a client address.
  */
 export async function checkPorts(
   nodes: number,

@@ -1,11 +1,11 @@
-/** Flags that the bench commands share, and what they mean. */
+/** Defines and parses the flags that the bench commands share. */
 import { Flags } from '@oclif/core';
 import { DcacheError } from '../../base/errors.js';
 import type { LoadDescription } from '../../bench/report/run-report.js';
 import { checkValueBytes } from '../../bench/workload/entries.js';
 import { workloadNamed, WORKLOADS, type Workload } from '../../bench/workload/workloads.js';
 
-/** Clients of the closed loop when nobody says. */
+/** The default number of clients in the closed loop. */
 export const DEFAULT_CLIENTS = 64;
 export const MAX_CLIENTS = 16_384;
 const MAX_KEYS = 100_000_000;
@@ -38,7 +38,7 @@ export const clientsFlag = {
   }),
 };
 
-/** Throws INVALID_ARGUMENT or VALUE_TOO_LARGE. */
+/** Returns the workload that the flags select. Throws INVALID_ARGUMENT or VALUE_TOO_LARGE. */
 export function workloadOf(flags: {
   readonly workload: string;
   readonly keys?: number | undefined;
@@ -52,7 +52,7 @@ export function workloadOf(flags: {
   };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Returns the load model that the flags select. Throws INVALID_ARGUMENT. */
 export function loadOf(flags: {
   readonly clients?: number | undefined;
   readonly rate?: number | undefined;
@@ -64,7 +64,7 @@ export function loadOf(flags: {
   return { type: 'open', perSecond: inRange('rate', flags.rate, 1, MAX_RATE) };
 }
 
-/** Throws INVALID_ARGUMENT naming the flag. */
+/** Checks that a flag is an integer within the range. Throws INVALID_ARGUMENT, naming the flag. */
 export function inRange(flag: string, value: number, least: number, most: number): number {
   if (Number.isInteger(value) && value >= least && value <= most) return value;
   throw new DcacheError('INVALID_ARGUMENT', `--${flag} is ${value}; it must be an integer from ${least} to ${most}`);

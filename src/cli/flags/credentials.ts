@@ -1,11 +1,13 @@
-/** What a command shows of whoever types it, and asks of the nodes. */
+/** Defines the credentials that a command presents for the operator, and how it verifies the nodes. */
 import { Flags } from '@oclif/core';
 import { readFileSync } from 'node:fs';
 import { clientDialer, type ClientCredentials } from '../../security/client-dialer.js';
 import type { Dialer } from '../../security/dialer.js';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 
-/** Their variables are those of a node: on its machine, commands have what it has. */
+/**
+ * These flags use the same environment variables as a node, so commands on a node's machine get the node's credentials.
+ */
 export const credentialFlags = {
   tls: Flags.boolean({ description: 'connect with TLS; implied by the other TLS flags', env: 'DCACHE_TLS' }),
   'tls-ca': Flags.string({
@@ -42,21 +44,24 @@ export interface CredentialFlags {
   readonly 'password-file'?: string | undefined;
 }
 
-/** Throws INVALID_ARGUMENT when a file cannot be read. */
+/** Returns the credentials that the flags specify. Throws INVALID_ARGUMENT if a file cannot be read. */
 export function credentialsOf(flags: CredentialFlags): ClientCredentials {
   const { user } = flags;
   const password = flags['password-file'] === undefined ? process.env['DCACHE_PASSWORD'] : passwordIn(flags);
   return { tls: tlsOf(flags), user, password: password === '' ? undefined : password };
 }
 
-/** For a command without these flags, whose nodes are started with what the environment says. Throws CONFIG_INVALID or INVALID_ARGUMENT. */
+/**
+ * Creates a dialer from the environment, for a command that lacks these flags and starts its nodes with that
+ * environment. Throws CONFIG_INVALID or INVALID_ARGUMENT.
+ */
 export function dialerOfEnvironment(): Dialer {
   const given = Object.entries(credentialFlags).map(([name, { env = '' }]) => [name, process.env[env]]);
   const { tls, ...others } = Object.fromEntries(given) as Readonly<Record<string, string | undefined>>;
   return dialerOf({ ...others, tls: tls === 'true' });
 }
 
-/** Throws CONFIG_INVALID or INVALID_ARGUMENT. */
+/** Creates a dialer from the flags. Throws CONFIG_INVALID or INVALID_ARGUMENT. */
 export function dialerOf(flags: CredentialFlags): Dialer {
   return clientDialer(credentialsOf(flags));
 }
@@ -71,7 +76,7 @@ function tlsOf(flags: CredentialFlags): ClientCredentials['tls'] {
   return given.length === 0 ? flags.tls : (Object.fromEntries(given) as ClientCredentials['tls']);
 }
 
-/** The end of the last line is the editor's, not the password's. */
+/** Reads the password file. A trailing newline comes from the editor and is not part of the password. */
 function passwordIn(flags: CredentialFlags): string {
   return read('password-file', flags['password-file'] ?? '').replace(/\r?\n$/, '');
 }

@@ -1,4 +1,4 @@
-/** Flags and arguments that several kv commands share, and what they mean to the client. */
+/** Defines the flags and arguments that several kv commands share, and converts them for the client. */
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../base/errors.js';
 import { parseDuration } from '../base-command.js';
@@ -17,12 +17,15 @@ export const fileFlag = {
   file: Flags.file({ char: 'f', description: 'read the value from this file; - for stdin', env: 'DCACHE_FILE' }),
 };
 
-/** What the keys begin with; `typedKey` says which bytes are meant. */
+/** The key prefix argument. `typedKey` converts it to bytes. */
 export const prefixArg = {
   prefix: Args.string({ description: 'key prefix; if omitted, all keys' }),
 };
 
-/** For people who come from Redis, where no key begins with what they have typed; undefined when that is no pattern. */
+/**
+ * Returns a hint for Redis users whose prefix matched no key because it is a glob pattern, or undefined if it is not a
+ * pattern.
+ */
 export function patternHint(prefix: string | undefined): string | undefined {
   if (prefix === undefined || !/[*?]/.test(prefix)) return undefined;
   const begin = prefix.slice(0, prefix.search(/[*?]/));
@@ -30,7 +33,7 @@ export function patternHint(prefix: string | undefined): string | undefined {
   return `no key begins with "${prefix}": this is a prefix, not a pattern; ${instead}`;
 }
 
-/** `--ttl` in ms. Throws INVALID_ARGUMENT. */
+/** Returns `--ttl` in ms. Throws INVALID_ARGUMENT. */
 export function ttlOf(flags: { readonly ttl?: string | undefined }): number | undefined {
   if (flags.ttl === undefined) return undefined;
   const isTyped = process.argv.some((word) => word.startsWith('--ttl'));
@@ -39,13 +42,13 @@ export function ttlOf(flags: { readonly ttl?: string | undefined }): number | un
   return parseDuration('ttl', flags.ttl);
 }
 
-/** The whole number that a person typed. Throws INVALID_ARGUMENT naming `what`. */
+/** Parses an integer from the command line. Throws INVALID_ARGUMENT, naming `what`. */
 export function parseInteger(what: string, text: string): bigint {
   if (/^[+-]?\d+$/.test(text)) return BigInt(text);
   throw new DcacheError('INVALID_ARGUMENT', `${what} is "${text}"; it must be an integer, like 1 or -20`);
 }
 
-/** KEY=VALUE; the first = ends the key. Throws INVALID_ARGUMENT. */
+/** Parses KEY=VALUE, splitting at the first =. Throws INVALID_ARGUMENT. */
 export function parseEntry(text: string): [string, Buffer] {
   const at = text.indexOf('=');
   if (at < 1) throw new DcacheError('INVALID_ARGUMENT', `"${text}" is not KEY=VALUE, like fruit=cherry`);

@@ -1,9 +1,12 @@
-/** The settings of a node as flags of `node start`, each with its environment variable, and the configuration file behind them. */
+/**
+ * Exposes a node's settings as flags of `node start`, each with an environment variable, and merges them with the
+ * configuration file.
+ */
 import { Flags } from '@oclif/core';
 import type { NodeOptions } from '../../node/node-options.js';
 import { flagOf, SETTING_NAMES, settingOf, type SettingName } from '../../node/settings.js';
 
-/** What the help says of a setting, and its variable. */
+/** Returns the help text and the environment variable of a setting. */
 function words(name: SettingName): { readonly description: string; readonly env: string; readonly helpValue?: string } {
   const { description, helpValue, default: usual, onlyIn } = settingOf(name);
   const mode = onlyIn === undefined ? '' : `${onlyIn} mode: `;
@@ -14,10 +17,10 @@ function words(name: SettingName): { readonly description: string; readonly env:
   };
 }
 
-/** The code RS(k, m) of ecc mode. */
+/** The flags for the RS(k, m) code of ecc mode. */
 export const codeFlags = { k: Flags.integer(words('k')), m: Flags.integer(words('m')) };
 
-/** What the nodes of a cluster are started with alike. */
+/** The flags that must be the same on all nodes of a cluster. */
 export const shapeFlags = {
   mode: Flags.string(words('mode')),
   nodes: Flags.integer(words('nodes')),
@@ -48,7 +51,10 @@ export const nodeFlags = {
   }),
 };
 
-/** Flags and environment over the configuration file. Throws CONFIG_INVALID for a file that cannot be used. */
+/**
+ * Returns the node's options. Flags and environment variables override the configuration file. Throws CONFIG_INVALID
+ * for an unusable file.
+ */
 export async function nodeOptions(flags: Readonly<Record<string, unknown>>): Promise<NodeOptions> {
   // The parser of YAML is loaded by those who have a file.
   const file =
@@ -59,7 +65,7 @@ export async function nodeOptions(flags: Readonly<Record<string, unknown>>): Pro
   return { ...file, ...flagged, origins, ...(typeof flags.config === 'string' ? { configFile: flags.config } : {}) };
 }
 
-/** The command line has its lists as texts with commas. */
+/** Converts a flag to its option value. On the command line, lists are comma-separated strings. */
 function optionOf(name: SettingName, value: unknown): unknown {
   if (settingOf(name).kind !== 'list of texts' || typeof value !== 'string') return value;
   return value

@@ -1,4 +1,4 @@
-/** The value that a person gives to a command: an argument, a file, or what is piped in. */
+/** Reads the value that the operator passes to a command as an argument, as a file or on stdin. */
 import { isUtf8 } from 'node:buffer';
 import { fstatSync, readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
@@ -7,7 +7,10 @@ import { LIMITS } from '../../base/limits.js';
 import { quoted } from '../../base/shell-words.js';
 import { checkValueBytes } from '../../store/requests.js';
 
-/** Both left out: stdin. @param file - for stdin as well, whatever it is */
+/**
+ * Reads the value from the argument or the file, or from stdin if both are omitted.
+ * @param file A path, or - to read stdin unconditionally.
+ */
 export async function readValue(argument: string | undefined, file: string | undefined): Promise<Buffer> {
   if (argument !== undefined && file !== undefined) {
     throw new DcacheError('INVALID_ARGUMENT', 'give the value as an argument or with --file, not both');
@@ -24,7 +27,10 @@ export async function readValue(argument: string | undefined, file: string | und
   return readStdin();
 }
 
-/** The same for a value that replaces another: a script whose variable or pipe is empty would destroy that. */
+/**
+ * Works like `readValue`, for a value that replaces another. It rejects implicit empty input, since a script with an
+ * empty variable or pipe would destroy the old value.
+ */
 export async function readNewValue(
   key: string,
   argument: string | undefined,
@@ -41,8 +47,9 @@ export async function readNewValue(
 }
 
 /**
- * In a loop over the lines of a pipe, a forgotten value is the rest of the list. Only the person can tell, so this tells him; undefined for
- * what is no text of several lines, or was meant for sure.
+ * Returns a note that a multi-line value came from stdin: in a loop over piped lines, a forgotten value consumes the
+ * rest of the list, and only the operator can recognise that. Returns undefined if the value is not multi-line text or
+ * was clearly intended.
  */
 export function pipedNote(value: Buffer, argument: string | undefined, file: string | undefined): string | undefined {
   const isGiven = argument !== undefined || file !== undefined || fstatSync(0).isFile();
@@ -59,7 +66,7 @@ function notPair(name = '', rest: readonly string[]): DcacheError {
   return noValue(`key and value are separate arguments: dcache kv set ${quoted(name)} ${quoted(rest.join('='))}`);
 }
 
-/** Whether stdin is a file that is not at its beginning. Only Linux tells. */
+/** Returns whether stdin is a file whose offset is not 0. This is detectable only on Linux. */
 function isPartlyRead(): boolean {
   if (process.platform !== 'linux' || !fstatSync(0).isFile()) return false;
   return !/^pos:\s*0$/m.test(readFileSync('/proc/self/fdinfo/0', 'latin1'));

@@ -1,6 +1,9 @@
-/** What people type for help and versions, and flags before the command, brought into the form in which oclif takes them. */
+/**
+ * Normalises the common ways to request help or the version, and flags placed before the command, into the form that
+ * oclif accepts.
+ */
 
-/** Flags of all commands, or of most, and whether a value follows. */
+/** The flags that all or most commands accept, and whether each takes a value. */
 const LEADING: ReadonlyMap<string, boolean> = new Map([
   ['--json', false],
   ['--debug', false],

@@ -1,8 +1,11 @@
-/** Which command somebody means who types one that there is not. By meaning first: letters know nothing of what a command does. */
+/**
+ * Suggests the intended command for an unknown one. Synonyms take priority over spelling, which says nothing about what
+ * a command does.
+ */
 import { distance } from 'fastest-levenshtein';
 import { DcacheError } from '../../base/errors.js';
 
-/** What other programs call it. Behind a topic (`kv ls`) and without one (`ls`). */
+/** The names that other tools use for a command. They match after a topic (`kv ls`) and without one (`ls`). */
 const OTHER_WORDS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'kv scan': 'ls list keys all find search',
@@ -32,7 +35,7 @@ const OTHER_WORDS: ReadonlyMap<string, string> = new Map(
   }).flatMap(([command, words]) => words.split(' ').map((word) => [word, command] as const)),
 );
 
-/** Behind `user` or `users`; in front of anything else the same words are about keys and nodes. */
+/** Synonyms that apply after `user` or `users`. Elsewhere the same words refer to keys and nodes. */
 const OF_USERS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'user set': 'set add create new update change password passwd',
@@ -41,7 +44,7 @@ const OF_USERS: ReadonlyMap<string, string> = new Map(
   }).flatMap(([command, words]) => words.split(' ').map((word) => [word, command] as const)),
 );
 
-/** Never guessed by letters. */
+/** Destructive commands, which are never suggested on spelling alone. */
 const DESTROY = [
   'kv del',
   'kv clear',
@@ -51,12 +54,12 @@ const DESTROY = [
   'cluster recover',
   'user remove',
 ];
-/** Letters that may be wrong in what is taken for a typing mistake. */
+/** The largest edit distance that counts as a typo. */
 const MAX_DISTANCE = 2;
 
 const STOP = ['stop', 'down', 'shutdown', 'quit', 'exit', 'kill'];
 
-/** @param ids of all commands, like "kv:get" */
+/** @param ids The ids of all commands, such as "kv:get". */
 export function noSuchCommand(words: readonly string[], ids: readonly string[]): DcacheError {
   const names = ids.map((id) => id.replaceAll(':', ' '));
   const typed = `dcache ${words.slice(0, 2).join(' ')}`;
@@ -64,9 +67,9 @@ export function noSuchCommand(words: readonly string[], ids: readonly string[]):
 }
 
 /**
- * @param words as typed, without flags
- * @param names of all commands, like "kv get"
- * @returns what to say behind "there is no such command"
+ * @param words The words as typed, without flags.
+ * @param names The names of all commands, such as "kv get".
+ * @returns The advice that follows the "no such command" message.
  */
 export function adviceFor(words: readonly string[], names: readonly string[]): string {
   const [first = '', second = ''] = words.map((word) => word.toLowerCase());

@@ -1,4 +1,4 @@
-/** Commands that people are told to type reach the cluster that this one has reached: they get the flags that it was given. */
+/** Adds the current command's connection flags to suggested commands, so that they reach the same cluster. */
 import { resolve } from 'node:path';
 import { quoted } from '../../base/shell-words.js';
 import { typedBy } from '../../reports/status/typed-commands.js';
@@ -9,12 +9,15 @@ const LETTERS: Readonly<Record<string, string>> = { '-e': '--endpoints' };
 const TEXTS = ['endpoints', 'base-port', 'user'];
 const NAMES = ['endpoints', 'base-port', ...Object.keys(credentialFlags)];
 
-/** @param text with commands like `dcache cluster status` in it */
+/** @param text Text that contains commands such as `dcache cluster status`. */
 export function reaching(text: string, typed: readonly string[] = process.argv.slice(2)): string {
   return typedBy({ program: programName(), flags: connectionWords(typed) }, text);
 }
 
-/** Variables are there for the next command as well. */
+/**
+ * Returns the connection flags that were typed. Environment variables are omitted, since the next command gets them
+ * too.
+ */
 export function connectionWords(typed: readonly string[]): string {
   const words = typed.flatMap((word, i) => {
     const [, begin = '', same] = /^(--?[a-z-]+)(?:=(.*))?$/s.exec(word) ?? [];

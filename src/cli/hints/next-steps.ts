@@ -22,7 +22,7 @@ export interface StartedCluster {
   readonly nodes: readonly StartedNode[];
 }
 
-/** @param environment the variables that the nodes were started with */
+/** @param environment The environment variables with which the nodes were started. */
 export function nextSteps(cluster: StartedCluster, program: string, environment: NodeJS.ProcessEnv): string {
   const { mode, basePort, mayFail, nodes } = cluster;
   const tls = tlsOf(environment);

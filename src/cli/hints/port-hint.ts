@@ -1,4 +1,4 @@
-/** Which port of a node somebody has named instead of the one for clients. */
+/** Detects which other port of a node the operator specified instead of the client port. */
 import { parseAddress } from '../../base/address.js';
 import { MAX_DEFAULT_NODES, defaultNode } from '../../cluster/default-layout.js';
 
@@ -11,7 +11,7 @@ const KINDS = {
   sentinelListen: 'for Sentinel clients',
 } as const;
 
-/** Of the default layout; empty where none of its other ports is named. */
+/** Returns a hint if an address uses a non-client port of the default layout, and otherwise an empty string. */
 export function portHint(addresses: readonly string[]): string {
   for (const address of addresses) {
     const port = parseAddress(address)?.port;

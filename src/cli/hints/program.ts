@@ -1,4 +1,4 @@
-/** How to call this program again: commands that people are told to type have to work in any folder. */
+/** Determines how to invoke this program again, since suggested commands must work from any directory. */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 import { isSea } from 'node:sea';
@@ -6,12 +6,15 @@ import { quoted } from '../../base/shell-words.js';
 
 const NAME = 'dcache';
 
-/** What somebody has called: the script, or the single executable that has it inside. */
+/** Returns the file that was invoked: the script, or the single executable that embeds it. */
 function ownFile(): string {
   return (isSea() ? process.execPath : process.argv[1]) ?? '';
 }
 
-/** `dcache` where the PATH has it, else its path; also `dcache` for whoever is no command line. */
+/**
+ * Returns `dcache` if the program is on the PATH, and otherwise its path. Also returns `dcache` when not run from the
+ * command line.
+ */
 export function programName(script = ownFile(), path = process.env.PATH ?? ''): string {
   if (!basename(script).startsWith(NAME) || !existsSync(script)) return NAME;
   const own = realpathSync(script);

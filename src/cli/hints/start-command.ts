@@ -1,4 +1,7 @@
-/** The commands that start nodes, as they are typed on this machine. What is guessed here is for nodes of release 0.2.0, which do not say it themselves. */
+/**
+ * Builds the commands that start nodes, as typed on this machine. The guessing is for nodes of release 0.2.0, which do
+ * not report their start command.
+ */
 import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isMode } from '../../base/ids.js';
@@ -8,22 +11,22 @@ import * as anywhere from '../../reports/status/start-command.js';
 import { quoted } from '../../base/shell-words.js';
 import { programName } from './program.js';
 
-/** To start a node again. */
+/** Returns the command that restarts a node. */
 export function startCommand(node: NodeReport, { nodes }: Pick<ClusterReport, 'nodes'>): string {
   const dataFolder = node.startCommand === '' ? neighbourFolder(node.nodeId, nodes) : undefined;
   const folderFlag = dataFolder === undefined ? '' : ` --data-dir ${quoted(dataFolder)}`;
   return anywhere.startCommand(node, { nodes }, { program: programName(), folderFlag });
 }
 
-/** To start a node that is to join. */
+/** Returns the command that starts a new node to join the cluster. */
 export function joinCommand(nodeId: string, report: Pick<ClusterReport, 'nodes'>): string {
   return anywhere.joinCommand(nodeId, report, { program: programName() });
 }
 
 /**
- * Where a node of the default layout that is down keeps its data: beside the nodes that run on this machine.
+ * Guesses the data directory of a default-layout node that is down: next to those of the nodes running on this machine.
  *
- * Undefined where no neighbour tells: only Linux says how a process was started.
+ * Returns undefined if no neighbour reveals it. Only Linux exposes how a process was started.
  */
 function neighbourFolder(nodeId: string, nodes: readonly NodeReport[]): string | undefined {
   if (process.platform !== 'linux') return undefined;
@@ -34,7 +37,7 @@ function neighbourFolder(nodeId: string, nodes: readonly NodeReport[]): string |
   return folders.map((folder) => join(dirname(folder), nodeId)).find(existsSync);
 }
 
-/** The data folder of a node, if it has the name of the node, as those of `cluster start` have. */
+/** Returns a node's data directory if it is named after the node, as with `cluster start`. */
 function folderOf({ pid, nodeId, mode }: NodeReport): string | undefined {
   try {
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');

@@ -1,4 +1,4 @@
-/** A command that there is not: says which one is meant. */
+/** Handles an unknown command by suggesting the intended one. */
 import type { Hook } from '@oclif/core';
 import { noSuchCommand } from '../hints/command-suggestions.js';
 

@@ -1,4 +1,7 @@
-/** A whole cluster of the default layout on this machine: one child process a node, stopped together. */
+/**
+ * Runs a complete default-layout cluster on this machine, with one child process per node. The nodes are stopped
+ * together.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fetchClusterReport } from '../../grpc/cluster-client.js';
@@ -21,11 +24,11 @@ import { ClusterShutdown } from './cluster-shutdown.js';
 
 const START_TIMEOUT_MS = 20_000;
 const POLL_MS = 150;
-/** Of two clusters on one machine, so that none of their ports meet. */
+/** The base-port distance between two clusters on one machine at which none of their ports collide. */
 const PORTS_APART = 1_000;
 
 export interface LocalClusterOptions {
-  /** Left out, they are what `node start` takes. */
+  /** The mode and size. Omitted values default as in `node start`. */
   readonly mode: string | undefined;
   readonly nodes: number | undefined;
   readonly k: number | undefined;
@@ -81,12 +84,12 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
   return undefined;
 }
 
-/** @param report undefined if the cluster has not come up, so that its setting is unknown */
+/** @param report Undefined if the cluster never came up, in which case its setting is unknown. */
 function writesValuesOnStop(report: ClusterReport | undefined): boolean {
   return report?.nodes.some(({ ecc }) => ['stop', 'everysec'].includes(ecc?.persistence?.persist ?? '')) ?? true;
 }
 
-/** Throws PORT_IN_USE where a cluster of the default layout runs. */
+/** Throws PORT_IN_USE if a default-layout cluster is already running on these ports. */
 async function refuseSecond(basePort: number): Promise<void> {
   const { nodes, mode } = (await askFirst(basePort)) ?? {};
   if (nodes === undefined) return;
@@ -100,7 +103,7 @@ async function refuseSecond(basePort: number): Promise<void> {
   );
 }
 
-/** What the nodes of a cluster have to be started with alike. */
+/** The settings that must be the same on all nodes of a cluster. */
 interface Shape {
   readonly mode: Mode;
   readonly nodes: number;
@@ -109,7 +112,7 @@ interface Shape {
   readonly code: Code | undefined;
 }
 
-/** Checked here, so that a wrong one is told once and not in the logs of all nodes. */
+/** Validates the shape here, so that an error is reported once instead of in every node's log. */
 function resolveShape({ mode: given, nodes, k, m, basePort }: LocalClusterOptions): Shape {
   const { mode, founders, ecc } = resolveConfig({ mode: given, nodes, k, m }, 1);
   return { mode, nodes: founders.length, basePort, code: ecc };
@@ -120,7 +123,7 @@ function shapeFlags({ mode, nodes, basePort, code }: Shape): string[] {
   return code === undefined ? flags : [...flags, '--k', String(code.k), '--m', String(code.m)];
 }
 
-/** As the node has said it when all were up. */
+/** Returns a node's start command, as the node reported it when all nodes were up. */
 function restartCommand(nodeId: string, report: ClusterReport): string {
   const node = report.nodes.find((other) => other.nodeId === nodeId);
   return node === undefined ? '' : startCommand(node, report);
@@ -137,7 +140,7 @@ function startNodeProcess(
   return new SupervisedNode(nodeId, folder, flags, () => say(`${nodeId} has exited and is restarting`));
 }
 
-/** All nodes up and a leader elected. Rejects as soon as a node has ended. */
+/** Waits until all nodes are up and a leader is elected. Rejects as soon as a node exits. */
 async function untilServing(running: readonly SupervisedNode[], basePort: number): Promise<ClusterReport> {
   let deadline = performance.now() + START_TIMEOUT_MS;
   const someExit = Promise.race(
@@ -166,19 +169,25 @@ async function untilServing(running: readonly SupervisedNode[], basePort: number
   }
 }
 
-/** What a node has said of its end. */
+/** Returns the last error in a node's log, which explains its exit. */
 function lastError(logFile: string): string {
   const errors = readFileSync(logFile, 'utf8').match(/^error: .*$/gm);
   return errors === null ? '' : `: ${errors.at(-1)?.slice('error: '.length)}`;
 }
 
-/** Every one of these nodes. Where another cluster has the ports, its nodes answer until these have found out. */
+/**
+ * Returns whether all of these processes are serving. If another cluster holds the ports, its nodes respond until ours
+ * detect the conflict.
+ */
 function isServing({ up, nodes }: ClusterReport, running: readonly SupervisedNode[]): boolean {
   const pids = running.map(({ pid }) => pid);
   return up === running.length && nodes.every(({ notServing, pid }) => notServing === '' && pids.includes(pid));
 }
 
-/** Undefined while nobody answers. Rejects when the environment names a user or files that cannot be used. */
+/**
+ * Fetches the first node's report, or undefined if it does not respond. Rejects if the environment specifies an
+ * unusable user or files.
+ */
 async function askFirst(basePort: number): Promise<ClusterReport | undefined> {
   const dialer = dialerOfEnvironment();
   try {

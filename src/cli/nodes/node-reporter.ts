@@ -1,6 +1,6 @@
 /**
- * How a node speaks to whoever has started it: in sentences, or, where its log was asked for as JSON, in lines of that log, so that a program
- * which reads them meets nothing else.
+ * Reports a node's status to the operator or supervisor that started it. It writes plain sentences or, if JSON logging
+ * was requested, log lines, so that a log consumer sees only JSON.
  */
 import { openLogger } from '../../system/logger.js';
 import type { DcacheError } from '../../base/errors.js';
@@ -8,13 +8,13 @@ import type { NodeOptions } from '../../node/node-options.js';
 
 export interface NodeReporter {
   say(line: string): void;
-  /** Why the node could not start, or has ended. */
+  /** Reports why the node failed to start or has exited. */
   complain(failure: DcacheError): void;
   /** Resolves when everything has been written. */
   close(): Promise<void>;
 }
 
-/** Undefined where the log is not asked for as JSON. */
+/** Returns a JSON reporter, or undefined if JSON logging was not requested. */
 export async function jsonReporter({
   id,
   logFormat,

@@ -1,7 +1,7 @@
 /**
- * Restarts nodes one after the other, each only when all others have everything that they should, and the next only when it has
- * as well (`cluster restart`). A node that `cluster start` runs restarts by itself when it is asked; of any other one it says what is
- * to be done now, and waits until it has been.
+ * Implements the rolling restart of `cluster restart`. A node is restarted only when all others are in sync, and the
+ * next one only when that node is in sync again. A node run by `cluster start` restarts itself on request. For any
+ * other node, the command tells the operator what to do and waits until it is done.
  */
 import { restartNode } from '../../grpc/cluster-client.js';
 import type { Dialer } from '../../security/dialer.js';
@@ -14,33 +14,39 @@ import { startCommand } from '../hints/start-command.js';
 
 const POLL_MS = 100;
 const ASK_TIMEOUT_MS = 2_000;
-/** A busy node may be too late for one report, and is shown as down there: what waiting does not change is believed after this time. */
+/**
+ * A busy node may miss one report and appear down in it, so a problem that waiting cannot fix is believed only after
+ * this long.
+ */
 const FINAL_AFTER_MS = 3_000;
 
-/** What happens, in order. */
+/** The events of a restart, in order. */
 export type RestartEvent =
-  /** Others are not in sync yet. */
+  /** Other nodes are not in sync yet. */
   | { readonly event: 'waiting'; readonly node: string; readonly reason: string }
-  /** It has been asked. */
+  /** The node has been asked to restart. */
   | { readonly event: 'restarting'; readonly node: string }
-  /** Nobody would start it again: somebody has to restart it now, with these commands. */
+  /** Nothing would start the node again, so the operator must restart it now with these commands. */
   | { readonly event: 'restart-it-now'; readonly node: string; readonly commands: readonly string[] }
   | { readonly event: 'left'; readonly node: string; readonly elapsedMs: number }
-  /** Its new process is up and comes back: so many steps of so many. */
+  /** The node's new process is up and is rejoining; `done` of `total` steps are complete. */
   | { readonly event: 'returning'; readonly node: string; readonly done: number; readonly total: number }
   | { readonly event: 'back'; readonly node: string; readonly elapsedMs: number };
 
 export interface RestartDeps {
-  /** Asks whoever answers. Rejects with a DcacheError. */
+  /** Fetches a report from any node that responds. Rejects with a DcacheError. */
   readonly fetchReport: () => Promise<ClusterReport>;
-  /** To the nodes that are to restart. */
+  /** The dialer for connecting to the nodes to be restarted. */
   readonly dialer?: Dialer;
   readonly tell: (event: RestartEvent) => void;
-  /** For each node, waiting before and after together. */
+  /** The timeout per node, covering the waits before and after its restart. */
   readonly waitMs: number;
 }
 
-/** Which nodes, in which order: as asked, or all, the Raft leader last, so that leadership moves once. Throws INVALID_ARGUMENT. */
+/**
+ * Returns the nodes to restart, in order: those requested, or else all with the Raft leader last, so that leadership
+ * moves only once. Throws INVALID_ARGUMENT.
+ */
 export function restartOrder({ nodes }: ClusterReport, asked: readonly string[]): readonly string[] {
   const unknown = asked.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
   if (unknown !== undefined) {
@@ -52,7 +58,10 @@ export function restartOrder({ nodes }: ClusterReport, asked: readonly string[])
   return nodes.toSorted((a, b) => leads(a) - leads(b)).map(({ nodeId }) => nodeId);
 }
 
-/** Rejects with NOT_ENOUGH_NODES when the cluster could not bear the absence, or when the node does not come back in time. */
+/**
+ * Restarts one node. Rejects with NOT_ENOUGH_NODES if the cluster cannot tolerate its absence or the node does not
+ * return in time.
+ */
 export async function restartOne(nodeId: string, { fetchReport, dialer, tell, waitMs }: RestartDeps): Promise<void> {
   const startedAtMs = performance.now();
   const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
@@ -131,7 +140,7 @@ function isSameIncarnation(before: NodeReport, { pid, uptimeMs, ecc }: NodeRepor
   return pid === before.pid && uptimeMs >= before.uptimeMs;
 }
 
-/** What a person has to do, on the machine of the node. */
+/** Returns the commands that the operator must run on the node's machine. */
 function commandsFor(node: NodeReport, report: ClusterReport): readonly string[] {
   const start = startCommand(node, report);
   return node.up ? [`kill ${node.pid}`, start] : [start];
@@ -151,10 +160,10 @@ function pause(): Promise<void> {
 }
 
 /**
- * Whether a cluster could do without one of its nodes for a moment: from a status report.
+ * Determines from a status report whether the cluster can tolerate the brief absence of `nodeId` now.
  *
- * Why the cluster cannot bear the absence of `nodeId` now, in words for people; undefined when it can. `isFinal`: waiting will not
- * change that by itself.
+ * Returns undefined if it can, and otherwise a readable reason. `isFinal` means that waiting alone will not resolve the
+ * problem.
  */
 export function absenceProblem(
   report: ClusterReport,
@@ -171,7 +180,7 @@ export function absenceProblem(
   return undefined;
 }
 
-/** Nodes that may be away beside those that are; below 0: it does not serve. */
+/** Returns how many more nodes may fail. A negative number means that the cluster is not serving. */
 function mayFail(report: ClusterReport): number {
   if (report.map === undefined) return report.up - report.needed;
   const state = serviceStateOf(report, report.map);

@@ -1,4 +1,4 @@
-/** Runs a node in the foreground: starts it, tells a person what it waits for, stops it on a signal. */
+/** Runs a node in the foreground: starts it, tells the operator what it is waiting for, and stops it on a signal. */
 import type { EccReport } from '../../actors/data/data-plane.js';
 import type { Code } from '../../cluster/code-layout.js';
 import { reportMap } from '../../cluster/map/map-report.js';
@@ -14,8 +14,8 @@ import { standardWriter } from '../../system/line-writer.js';
 import { exitBySignal, handleStopSignals } from '../../system/stop-signals.js';
 
 /**
- * Resolves when the node has been stopped: by a signal, by `cluster stop`, or because it was asked to restart, which its supervisor sees to. Rejects when
- * it cannot start or fails.
+ * Resolves when the node has been stopped by a signal, by `cluster stop` or by a restart request, which its supervisor
+ * then completes. Rejects if the node cannot start or fails.
  */
 export async function runNode(options: NodeOptions, say: (line: string) => void): Promise<'stopped' | 'to-restart'> {
   let onFailed: (error: DcacheError) => void = () => undefined;
@@ -74,11 +74,11 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
   }
 }
 
-/** Says once what has changed for a person. */
+/** Reports each state change to the operator once. */
 export class Narrator {
   private readonly say: (line: string) => void;
   private last = '';
-  /** What keeps the node from taking part, if something does. */
+  /** What currently prevents the node from participating, if anything. */
   private obstacleNow: string | undefined;
   private waiting: readonly [ClusterView, EccReport | undefined] | undefined;
   private begun = false;
@@ -88,7 +88,7 @@ export class Narrator {
     this.say = say;
   }
 
-  /** What came before is told now, after the node has introduced itself. */
+  /** Starts reporting, after the node has printed its introduction. Any earlier state is reported now. */
   begin(code: Code | undefined): void {
     this.begun = true;
     this.code = code;
@@ -117,7 +117,11 @@ export class Narrator {
   }
 }
 
-/** What a person wants to know of a node's place in its cluster. @param code and @param ecc undefined in raft mode */
+/**
+ * Describes a node's status in its cluster for the operator.
+ * @param code Undefined in raft mode.
+ * @param ecc Undefined in raft mode.
+ */
 export function sentence(view: ClusterView, code: Code | undefined, ecc: EccReport | undefined): string {
   const { nodeId, role } = view;
   if (role === 'removed')
@@ -136,7 +140,10 @@ export function sentence(view: ClusterView, code: Code | undefined, ecc: EccRepo
   return `serving: ${lead}, ${view.up} of ${view.size} nodes up; ${spare === 0 ? 'no further node may fail' : `${spare} more may fail`}`;
 }
 
-/** A node that nobody misses is up; which process lives are in sync is the map's word. */
+/**
+ * Describes the ecc service state. A node counts as up unless it is listed as missing; the map determines which
+ * incarnations are in sync.
+ */
 function describeEcc(view: ClusterView, { k, m }: Code, { map, mapIndex, lostGroups }: EccReport): string {
   const { size, up, needed, members, missing } = view;
   const nodes = Math.max(members.length, size);

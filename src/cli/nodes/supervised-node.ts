@@ -1,6 +1,6 @@
 /**
- * A node as a child process of `cluster start`: started, started anew when it has left and asks for it (EXIT_RESTART, the answer to
- * `cluster restart`), stopped. A node that ends in any other way stays down: somebody should look at its log.
+ * Runs a node as a child process of `cluster start`. The node is restarted if it exits with EXIT_RESTART, its response
+ * to `cluster restart`. After any other exit it stays down, so that the operator can inspect its log.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
@@ -10,7 +10,10 @@ import { EXIT_RESTART } from '../../base/errors.js';
 
 const DCACHE = fileURLToPath(new URL('../../../bin/dcache', import.meta.url));
 
-/** Settings of one node, as the Docker image has them for its own: with them all nodes would be at the same place. */
+/**
+ * Per-node settings, such as the Docker image sets for its own node. If they were inherited, all nodes would have the
+ * same identity and addresses.
+ */
 const OF_ONE_NODE = [
   'DCACHE_ID',
   'DCACHE_PEERS',
@@ -26,29 +29,32 @@ const OF_ONE_NODE = [
   'DCACHE_REPLACE',
 ];
 
-/** The environment of a node of `cluster start`. Ports that are "off" are so for all. */
+/** Returns the environment for a node of `cluster start`. A port set to "off" is disabled on all nodes. */
 export function sharedEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const isShared = ([name, value]: [string, string | undefined]): boolean =>
     !OF_ONE_NODE.includes(name) || value === 'off';
   return Object.fromEntries(Object.entries(environment).filter(isShared));
 }
 
-/** Whether this process was started with a channel by somebody who has gone, which can be before this process listens for that. */
+/**
+ * Returns whether the parent that started this process with an IPC channel has exited, which can happen before this
+ * process listens for the disconnect.
+ */
 export function isOrphan(): boolean {
   return process.send !== undefined && !process.connected;
 }
 
 export interface NodeExit {
-  /** Null if a signal has terminated the node, or it could not be started. */
+  /** The exit code, or null if a signal terminated the node or it could not be started. */
   readonly code: number | null;
-  /** The rest of a sentence whose subject is the node. */
+  /** A description of the exit, which completes a sentence whose subject is the node. */
   readonly how: string;
 }
 
 export class SupervisedNode {
   readonly nodeId: string;
   readonly logFile: string;
-  /** Resolves with how it has ended when it is not started again. */
+  /** Resolves with the node's final exit, that is, one not followed by a restart. */
   readonly exited: Promise<NodeExit>;
   private readonly flags: readonly string[];
   private readonly onRestart: () => void;
@@ -56,7 +62,10 @@ export class SupervisedNode {
   private stopping = false;
   private resolveExited: (exit: NodeExit) => void = () => undefined;
 
-  /** @param folder of its data and its log. @param flags of `node start` */
+  /**
+   * @param folder The directory for the node's data and log.
+   * @param flags The flags for `node start`.
+   */
   constructor(nodeId: string, folder: string, flags: readonly string[], onRestart: () => void) {
     this.nodeId = nodeId;
     this.flags = flags;
@@ -67,7 +76,7 @@ export class SupervisedNode {
     this.child = this.spawn();
   }
 
-  /** Undefined if it could not be started. */
+  /** The process id, or undefined if the node could not be started. */
   get pid(): number | undefined {
     return this.child.pid;
   }

@@ -1,10 +1,11 @@
 /**
- * Files that commands write for the user. The new content goes to a temporary file, which replaces the target only on success, so a
- * failure, a full disk or Ctrl-C leaves the previous file as it was.
+ * Writes the output files of commands. New content goes to a temporary file, which replaces the target only on success,
+ * so a failure, a full disk or Ctrl-C leaves the previous file as it was.
  *
- * Symbolic links are followed, and an existing file keeps its owner and permissions. Where a rename cannot achieve that (the directory is
- * read-only, the file is a mount point or belongs to another user), the finished content is copied into the file instead. Devices, pipes
- * and open descriptors such as /dev/stdout have no previous content to protect, and are written directly.
+ * Symbolic links are followed, and an existing file keeps its owner and permissions. Where a rename cannot achieve that
+ * (the directory is read-only, or the file is a mount point or belongs to another user), the finished content is copied
+ * into the file instead. Devices, pipes and open descriptors such as /dev/stdout have no previous content to protect,
+ * and are written directly.
  */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
@@ -15,29 +16,29 @@ import { syncIfPossible } from '../../disk/durable-folder.js';
 import { sleepSync } from '../../system/line-writer.js';
 import { cleanUpOnExit } from '../../system/stop-signals.js';
 
-/** As in Linux. */
+/** The maximum number of symbolic links to follow, as in Linux. */
 const MAX_LINKS = 40;
 const COPY_BYTES = 1024 * 1024;
 
 interface Sink {
   readonly fd: number;
   commit(): void;
-  /** Releases everything. Before `commit` it discards what was written. */
+  /** Releases all resources. If called before `commit`, it discards what was written. */
   close(): void;
 }
 
-/** All methods throw INVALID_ARGUMENT or DISK_FULL. The caller has to call `close`, whatever happens. */
+/** An output file. All methods can throw INVALID_ARGUMENT or DISK_FULL. The caller must always call `close`. */
 export class OutputFile {
   private readonly path: string;
   private readonly sink: Sink;
 
-  /** @param mode the permissions that the file gets even if it exists, as for a private key */
+  /** @param mode The permissions that the file gets even if it already exists, as needed for a private key. */
   constructor(path: string, mode?: number) {
     this.path = path;
     this.sink = this.attempt(() => openSink(path, mode));
   }
 
-  /** Whether the path names stdout, which then must not get messages as well. */
+  /** Whether the path refers to stdout, in which case messages must not go there too. */
   get isStdout(): boolean {
     return this.sink.fd === 1;
   }
@@ -113,7 +114,10 @@ function openSink(path: string, mode: number | undefined): Sink {
   return directSink(fd, () => fs.closeSync(fd));
 }
 
-/** Returns the path that is no link, which need not exist, or the number of the descriptor of this process that `path` names. */
+/**
+ * Resolves symbolic links. Returns the final path, which need not exist, or the number of this process's file
+ * descriptor that `path` refers to.
+ */
 function followLinks(path: string): string | number {
   let current = path;
   for (let links = 0; links <= MAX_LINKS; links++) {
@@ -144,7 +148,7 @@ class Replacement implements Sink {
   private readonly isBesideTarget: boolean;
   readonly fd: number;
   private readonly cancelCleanup: () => void;
-  /** A copy into the target has failed, so the temporary file is the only complete one. */
+  /** Set if copying into the target failed, which leaves the temporary file as the only complete copy. */
   private keepsTemporary = false;
 
   constructor(target: string, previous: fs.Stats | undefined, mode: number | undefined) {
@@ -227,7 +231,7 @@ function writeAll(fd: number, bytes: Uint8Array): void {
   }
 }
 
-/** False if the file system does not permit `work`; other errors are thrown. */
+/** Runs `work` and returns false if the file system does not permit it. Other errors are thrown. */
 function succeeds(work: () => void): boolean {
   try {
     work();

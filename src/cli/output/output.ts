@@ -1,9 +1,9 @@
-/** Stdout and stderr of a command, which may be closed or full. */
+/** Handles a command's stdout and stderr, which may be closed or full. */
 import { cannotWrite } from './output-file.js';
 
 let failure: NodeJS.ErrnoException | undefined;
 
-/** To be called once, before anything is written. */
+/** Installs the error handlers. Call it once, before anything is written. */
 export function watchOutput(): void {
   // A node outlives whoever reads its log, and an error that nobody listens to would end it. There is no other place to say so.
   process.stderr.on('error', () => undefined);
@@ -14,12 +14,15 @@ export function watchOutput(): void {
   });
 }
 
-/** Whether whoever read stdout is gone, as `head` when it has its lines. What is only shown may end then; what changes something goes on. */
+/**
+ * Returns whether stdout's reader is gone, as when `head` has read its lines. A command that only displays may then
+ * stop; one that makes changes continues.
+ */
 export function isStdoutClosed(): boolean {
   return failure !== undefined;
 }
 
-/** Resolves when stdout has taken everything, or nobody reads it any more. Rejects when it cannot be written. */
+/** Resolves when stdout is flushed or its reader is gone. Rejects if it cannot be written. */
 export async function outputWritten(): Promise<void> {
   await new Promise((resolve) => process.stdout.write('', resolve));
   // EIO: of a terminal, that it has been closed.
@@ -27,12 +30,15 @@ export async function outputWritten(): Promise<void> {
   if (failure !== undefined && !isGone) throw cannotWrite('the output', failure);
 }
 
-/** Characters of a line where a person reads it; programs get all. */
+/**
+ * Returns the line width of the terminal, or Infinity if stdout is not a terminal, so that programs get the full
+ * output.
+ */
 export function terminalWidth(): number {
   return process.stdout.isTTY && process.stdout.columns > 0 ? process.stdout.columns : Infinity;
 }
 
-/** Resolves when stdout has room for more. `outputWritten` reports a failure. */
+/** Writes text and resolves when stdout can accept more. `outputWritten` reports any failure. */
 export function writeStdout(text: string): Promise<void> {
   return new Promise((resolve) => process.stdout.write(text, () => resolve()));
 }

@@ -1,18 +1,22 @@
-/** Several progress bars at a time, one below the other, on stderr, and only where a person looks at them. */
+/** Shows several stacked progress bars on stderr, only if it is a terminal. */
 import type { MultiBar, SingleBar } from 'cli-progress';
 import { LEAVES_TERMINAL_ALONE, progressLine } from './progress.js';
 
 export interface ProgressBars {
-  /** Shows a bar of that name. @param percent 0..100 @param note shown behind it */
+  /**
+   * Shows or updates the named bar.
+   * @param percent 0..100
+   * @param note The text after the bar.
+   */
   update(name: string, percent: number, note: string): void;
-  /** Takes it away. */
+  /** Removes the named bar. */
   remove(name: string): void;
-  /** A line above the bars. */
+  /** Prints a line above the bars. */
   log(line: string): void;
   stop(): void;
 }
 
-/** Undefined without a terminal. */
+/** Starts the bars, or returns undefined without a terminal. */
 export async function startBars(): Promise<ProgressBars | undefined> {
   if (!process.stderr.isTTY) return undefined;
   const { default: cliProgress } = await import('cli-progress');

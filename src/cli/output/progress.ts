@@ -1,19 +1,25 @@
-/** A progress bar for long work, on stderr, and only where a person looks at it. */
+/** Shows a progress bar for long work on stderr, only if it is a terminal. */
 import type { Params, SingleBar } from 'cli-progress';
 
 export interface Progress {
-  /** @param done of the total, in whatever unit that is. @param note shown behind the bar. */
+  /**
+   * @param done The amount completed, in the unit of the total.
+   * @param note The text after the bar.
+   */
   update(done: number, note: string): void;
   stop(): void;
 }
 
-/** Nothing has to be put right when a signal ends the command: the cursor stays, and lines are cut to the width by cli-progress. */
+/**
+ * Options that leave nothing to restore if a signal terminates the command: the cursor stays visible, and cli-progress
+ * truncates lines to the terminal width.
+ */
 export const LEAVES_TERMINAL_ALONE = { hideCursor: false, linewrap: true } as const;
 
-/** Of the bar, the longest that leaves room for the words. */
+/** The candidate bar lengths. The longest that leaves space for the text is used. */
 const BAR_LENGTHS = [40, 20, 10, 0];
 
-/** How cli-progress is to draw a bar, which would cut what stands behind it. */
+/** Formats a progress line for cli-progress, whose own format would truncate the text after the bar. */
 export function progressLine(
   _: unknown,
   { progress, maxWidth }: Pick<Params, 'progress' | 'maxWidth'>,
@@ -32,13 +38,13 @@ const joined = (...parts: readonly string[]): string => parts.filter((part) => p
 
 export const SILENT: Progress = { update: () => undefined, stop: () => undefined };
 
-/** @param total undefined when nobody knows, and then nothing is shown; neither without a terminal. */
+/** @param total Undefined if unknown. No bar is shown in that case, or without a terminal. */
 export async function startProgress(total: number | undefined, shown: boolean): Promise<Progress> {
   if (total === undefined) return SILENT;
   return (await progressMaker(shown))(total);
 }
 
-/** For several bars, one after the other: starts each without waiting. */
+/** Returns a function that starts a bar synchronously, for showing several bars in sequence. */
 export async function progressMaker(shown: boolean): Promise<(total: number) => Progress> {
   if (!shown || !process.stderr.isTTY) return () => SILENT;
   const { default: cliProgress } = await import('cli-progress');

@@ -1,4 +1,7 @@
-/** Sets, sorted sets and lists as files of `kv load` and `kv dump` hold them: their elements as text, or as base64 where one of them is no text. */
+/**
+ * Converts sets, sorted sets and lists to and from the file format of `kv load` and `kv dump`. Elements are text, or
+ * all base64 if any of them is not text.
+ */
 import { presentValue } from '../../base/bytes.js';
 import { type Element, elementsIn, fieldsOfNew } from '../../redis/collections/in-hand.js';
 import { doubleText, parseDouble } from '../../redis/resp/doubles.js';
@@ -10,7 +13,7 @@ import { finished } from '../../redis/exec/pacing.js';
 export const KINDS_WITH_ELEMENTS = ['set', 'zset', 'list'] as const;
 type OfElements = (typeof KINDS_WITH_ELEMENTS)[number];
 
-/** `{"set": ["a"]}`, `{"list": ["a"]}`, `{"zset": {"a": "1.5"}}`, or `{"hash": {"a": "b"}}`. */
+/** Formats a collection as `{"set": ["a"]}`, `{"list": ["a"]}`, `{"zset": {"a": "1.5"}}` or `{"hash": {"a": "b"}}`. */
 export function presentCollection(
   fields: readonly Field[],
   of: Collection = 'hash',
@@ -32,7 +35,11 @@ export function presentCollection(
   return { [areTexts ? kind : `${kind}Base64`]: kind === 'zset' ? (Object.fromEntries(scores) as unknown) : shown };
 }
 
-/** @param name of the member that has the elements. @param decode text of the file, at that path. Throws RecordProblem. */
+/**
+ * Parses the elements of a collection. Throws RecordProblem.
+ * @param name The JSON member that holds the elements.
+ * @param decode Decodes the file's text at the given path.
+ */
 export function elementsOfJson(
   name: string,
   of: OfElements,

@@ -1,23 +1,23 @@
-/** The rows of a CSV table. */
+/** Parses the rows of a CSV table. */
 import { RecordProblem } from './fields.js';
 
 export interface Row {
-  /** Line on which the row begins, from 1. */
+  /** The 1-based line on which the row begins. */
   readonly line: number;
   readonly fields: readonly string[];
-  /** Whether one of them, not in quotes, begins or ends with a blank. */
+  /** Whether an unquoted field has leading or trailing blanks. */
   readonly hasBlanks: boolean;
 }
 
 /**
- * Rows of a CSV table (RFC 4180) from pieces of text cut anywhere: fields between commas, or another delimiter; a field in double quotes may
- * hold delimiters, line breaks, and quotes written twice. Lines end with \n, \r\n or \r.
+ * Parses CSV (RFC 4180) from arbitrarily split chunks of text. Fields are separated by commas or another delimiter. A
+ * double-quoted field may contain delimiters, line breaks and doubled quotes. Lines end with \n, \r\n or \r.
  */
 export class CsvReader {
   private fields: string[] = [];
   private field = '';
   private hasBlanks = false;
-  /** `closed`: a quote has ended the field, or is the first of two. */
+  /** `closed` means that a quote has either closed the field or is the first of an escaped pair. */
   private state: 'start' | 'plain' | 'quoted' | 'closed' = 'start';
   private line = 1;
   private rowLine = 1;
@@ -25,13 +25,13 @@ export class CsvReader {
   private readonly delimiter: string;
   private readonly trims: boolean;
 
-  /** @param trims whether blanks around a field are no part of it: "fruit , cherry" */
+  /** @param trims Whether to strip the blanks around a field, as in "fruit , cherry". */
   constructor(delimiter = ',', trims = false) {
     this.delimiter = delimiter;
     this.trims = trims;
   }
 
-  /** The rows that end in `text`. Throws RecordProblem. */
+  /** Yields the rows that end in `text`. Throws RecordProblem. */
   *read(text: string): Generator<Row, void, undefined> {
     for (const char of text) {
       const isSecondHalf = char === '\n' && this.last === '\r';
@@ -60,7 +60,7 @@ export class CsvReader {
     }
   }
 
-  /** The row that the end of the file ends, if there is one. Throws RecordProblem. */
+  /** Returns the final unterminated row, if there is one. Throws RecordProblem. */
   end(): Row | undefined {
     if (this.state === 'quoted') throw new RecordProblem('a quote is opened here and never closed', this.rowLine);
     return this.endRow();
@@ -76,7 +76,7 @@ export class CsvReader {
     this.state = 'start';
   }
 
-  /** Undefined for an empty line. */
+  /** Returns undefined for an empty line. */
   private endRow(): Row | undefined {
     const empty = this.fields.length === 0 && this.state === 'start';
     if (!empty) this.endField();

@@ -1,26 +1,29 @@
 /**
- * The rows of a table that is drawn for the eye, as Markdown has it and as psql, mysql and sqlite3 print one: cells between bars, filled up with
- * blanks, and lines between the rows. Quotes mean nothing in it.
+ * Parses the rows of a text-formatted table, as in Markdown or the output of psql, mysql and sqlite3: blank-padded
+ * cells between vertical bars, with rules between rows. Quotes have no special meaning.
  */
 import type { Row } from './csv-reader.js';
 import { malformed } from './fields.js';
 import { linesOf } from './source-text.js';
 
-/** Whether a line only parts rows, or begins or ends the table. */
+/** Returns whether a line is only a row separator or a table border. */
 export function isDrawnLine(text: string): boolean {
   return /[-=─═]/.test(text) && /^[+|:=│┌┬┐├┼┤└┴┘╞╪╡╘╧╛─═\s-]+$/.test(text);
 }
 
-/** "(2 rows)", "2 rows in set (0.00 sec)" */
+/** Matches a footer such as "(2 rows)" or "2 rows in set (0.00 sec)". */
 const COUNT = /^\(?\d+ rows?\b[^|│]*$/;
 
-/** The cells of a line, without the bars at its ends if there are any. */
+/** Splits a line into cells, dropping any outer bars. */
 export function drawnCells(line: string, isFramed: boolean): string[] {
   const text = line.trim();
   return (isFramed ? text.replace(/^[|│]|[|│]$/g, '') : line).split(/[|│]/).map((cell) => cell.trim());
 }
 
-/** The rows below the line with the names of the columns. @param name of the file, for messages */
+/**
+ * Yields the rows below the header line.
+ * @param name The file name, for messages.
+ */
 export async function* drawnRows(
   name: string,
   pieces: AsyncIterable<string>,

@@ -1,13 +1,15 @@
-/** The fields of records that `kv load` reads and `kv dump` writes, and how is told what is wrong with them. */
+/**
+ * Defines the fields of the records that `kv load` reads and `kv dump` writes, and how problems with them are reported.
+ */
 import { presentValue } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Field } from '../../store/hashes/fields.js';
 
-/** What a file may be said to be. */
+/** The file formats that can be specified. */
 export const FORMATS = ['jsonl', 'csv', 'yaml', 'env', 'properties'] as const;
 export type RecordFormat = (typeof FORMATS)[number];
 
-/** What the fields of a record are called in files: columns of a table, members of a JSON object. Case, spaces and signs do not count. */
+/** The names of record fields in files, as table columns or JSON members. Case, spaces and punctuation are ignored. */
 export type FieldName =
   | 'key'
   | 'keyBase64'
@@ -41,13 +43,13 @@ const NAMES: ReadonlyMap<string, FieldName> = new Map([
   ['db', 'db'],
 ]);
 
-/** Undefined for what is none of them. */
+/** Returns the record field with this name, or undefined if there is none. */
 export function fieldOf(name: string): FieldName | undefined {
   if (/^ttl[^a-z0-9]+s[^a-z0-9]*$/i.test(name.trim())) return 'ttlSeconds'; // "TTL (s)", ttl_s
   return NAMES.get(name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, ''));
 }
 
-/** Whether the name may be that of a time to live: a key would live for ever if it were passed over. */
+/** Returns whether the name might denote a TTL. Ignoring such a field would make the key persistent. */
 export function isAboutTime(name: string): boolean {
   const letters = name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, '');
   // No English word has these letters without an e, i or y behind them: bottle, settling.
@@ -58,10 +60,10 @@ export function isAboutTime(name: string): boolean {
 
 export const TIME_FIELDS = 'ttlMs (milliseconds), ttlSeconds, or ttl with a unit, like 30s or 12h';
 
-/** Whoever knows file and line makes a DcacheError of it. */
+/** A problem with a record. A caller that knows the file and line converts it into a DcacheError. */
 export class RecordProblem extends Error {
   override readonly name = 'RecordProblem';
-  /** From 1; undefined where only the caller knows it. */
+  /** The 1-based line, or undefined if only the caller knows it. */
   readonly line: number | undefined;
 
   constructor(message: string, line?: number) {
@@ -70,9 +72,12 @@ export class RecordProblem extends Error {
   }
 }
 
-/** Something that is no text where one is needed. Whoever has the text of the file quotes that: JSON.parse has rounded its numbers. */
+/**
+ * A non-string value where a string is required. A caller that has the file's text quotes the value from there, because
+ * JSON.parse has rounded its numbers.
+ */
 export class NoText extends RecordProblem {
-  /** Names of the members that lead to it. */
+  /** The member names on the path to the value. */
   readonly path: readonly string[];
 
   constructor(path: readonly string[], value: unknown) {
@@ -89,15 +94,18 @@ export class NoText extends RecordProblem {
   }
 }
 
-/** Hears of what was passed over in a file. */
+/** Receives notes about content that was skipped in a file. */
 export type Tell = (note: string) => void;
 
-/** What is wrong with a file of records, and where. */
+/** Creates an error that states the problem and its location in a record file. */
 export function malformed(file: string, line: number, problem: string): DcacheError {
   return new DcacheError('INVALID_ARGUMENT', `${file}, line ${line}: ${problem}`);
 }
 
-/** Says where a RecordProblem of `work` is. @param line of problems that do not know theirs */
+/**
+ * Runs `work` and adds the file and line to any RecordProblem.
+ * @param line The line for problems that have none of their own.
+ */
 export function locate<T>(file: string, line: number, work: () => T): T {
   try {
     return work();
@@ -108,7 +116,10 @@ export function locate<T>(file: string, line: number, work: () => T): T {
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** The fields of a hash as files of `kv load` and `kv dump` hold them: an object with text, or with base64 on both sides where anything is no text. */
+/**
+ * Formats a hash's fields for the files of `kv load` and `kv dump`: an object of strings, with all names and values in
+ * base64 if any of them is not text.
+ */
 export function presentFields(fields: readonly Field[]): { hash: Json } | { hashBase64: Json } {
   const texts = fields.flatMap(({ name, value }) => {
     const [shownName, shownValue] = [presentValue(name), presentValue(value)];
@@ -123,7 +134,11 @@ export function inBase64(fields: readonly Field[]): Json {
   return Object.fromEntries(fields.map(({ name, value }) => [base64(name), base64(value)]));
 }
 
-/** @param name hash or hashBase64. @param decode text of the file, at that path. Throws RecordProblem. */
+/**
+ * Parses a hash's fields. Throws RecordProblem.
+ * @param name The JSON member, hash or hashBase64.
+ * @param decode Decodes the file's text at the given path.
+ */
 export function fieldsOfJson(
   name: string,
   hash: unknown,

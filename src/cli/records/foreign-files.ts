@@ -1,15 +1,18 @@
-/** Files that hold no records in a form that `kv load` reads: called by their names, with the way to what they hold. */
+/** Recognises file formats that `kv load` cannot read, names them, and advises how to import their content. */
 import { basename, dirname, resolve } from 'node:path';
 import { DcacheError } from '../../base/errors.js';
 import { quoted } from '../../base/shell-words.js';
 import type { RecordFormat } from './fields.js';
 
 interface Form {
-  /** Of the first bytes, one character each. */
+  /** Matches the first bytes of the file, decoded as one character per byte. */
   readonly begins: string | RegExp;
   readonly name: string;
   readonly advice: (file: string) => string;
-  /** Read where it is asked for: such lines may be anything. */
+  /**
+   * Set if the file is readable when this format is requested explicitly. It is not assumed, because such lines may be
+   * anything.
+   */
   readonly format?: RecordFormat;
 }
 
@@ -95,12 +98,18 @@ const TEXT: readonly Form[] = [
   },
 ];
 
-/** @param head the first bytes of a file. Throws INVALID_ARGUMENT for what is no text, or another program's. */
+/**
+ * Throws INVALID_ARGUMENT for a known binary format or another program's file format.
+ * @param head The first bytes of the file.
+ */
 export function refuseForeignBytes(file: string, head: Buffer): void {
   refuse(BINARY, file, head.toString('latin1'));
 }
 
-/** @param line the first one that is not empty, where it is no record. Throws INVALID_ARGUMENT if it is known. */
+/**
+ * Throws INVALID_ARGUMENT if the line belongs to a known foreign format.
+ * @param line The first non-empty line, which is not a record.
+ */
 export function refuseForeignText(file: string, line: string): void {
   refuse(TEXT, file, line.trim());
 }

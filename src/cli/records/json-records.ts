@@ -1,4 +1,4 @@
-/** What JSON objects of a file stand for: records of ours or of other programs, or keys and values with nothing around them. */
+/** Interprets the JSON objects of a file as dcache records, as records of other tools, or as plain key-value maps. */
 import { quoted } from '../../base/shell-words.js';
 import { LeftOut } from '../redis-source/left-out.js';
 import { locate, malformed, NoText, type Tell } from './fields.js';
@@ -8,24 +8,24 @@ import { type KvRecord, recordOf, recordOfJson } from './record.js';
 export type Json = Readonly<Record<string, unknown>>;
 
 export interface JsonObject {
-  /** On which it begins, from 1. */
+  /** The 1-based line on which the object begins. */
   readonly line: number;
   readonly text: string;
   readonly json: Json;
 }
 
-/** What is told when all is loaded. */
+/** Notes that are reported after everything is loaded. */
 interface Seen {
   readonly leftOut: LeftOut;
-  /** Fields of no record. */
+  /** The fields that belong to no known record format. */
   readonly unknown: Set<string>;
   readonly notes: Set<string>;
 }
 
 /**
- * An object without any field of a record is one whose members are keys, if the file has no other: of several, like {"id": 7, "title": "a"}, each
- * would set the same keys.
- * @param name of the file, for messages
+ * Yields the records of the objects. An object without any record field is treated as a key-value map only if it is the
+ * file's only object, since several objects such as {"id": 7, "title": "a"} would all set the same keys.
+ * @param name The file name, for messages.
  */
 export async function* recordsOf(
   name: string,
@@ -80,7 +80,7 @@ function isListOfObjects(value: unknown): value is readonly Json[] {
   return Array.isArray(value) && value.length > 0 && value.every((item) => typeof item === 'object' && item !== null);
 }
 
-/** @param list a member that holds objects, which may be the records */
+/** @param list A member that holds objects, which may be the records. */
 function withoutKey(name: string, json: Json, list?: string): string {
   const jq = (program: string): string =>
     `jq -c ${quoted(program)}${name === 'stdin' ? '' : ` ${quoted(name)}`} | dcache kv load -`;
@@ -101,13 +101,14 @@ function jqPath(member: string): string {
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 
-/** As TYPE answers in Redis. */
+/** The type names that Redis's TYPE returns. */
 const TYPES = new Set<unknown>(['string', 'hash', 'list', 'set', 'zset', 'stream']);
 
 /**
- * The record of an object, or nothing for one that holds neither string nor hash. Throws RecordProblem. Other programs write
+ * Returns the record for an object, or undefined if it holds neither a string nor a hash. Throws RecordProblem. Other
+ * tools write these forms:
  *
- * - redis-dump: {"db":0,"key":"fruit","ttl":-1,"type":"string","value":"cherry","size":6}, the ttl in seconds
+ * - redis-dump: {"db":0,"key":"fruit","ttl":-1,"type":"string","value":"cherry","size":6}, with the ttl in seconds
  * - RIOT: {"key":"fruit","type":"string","value":"cherry","ttl":-1,"memoryUsage":0}
  * - `consul kv export`: {"key":"fruit","flags":0,"value":"Y2hlcnJ5"}
  */
@@ -127,12 +128,18 @@ function recordOfObject(json: Json, { leftOut, unknown, notes }: Seen): KvRecord
   return recordOfJson(json, unknown);
 }
 
-/** Whether a document begins as rdb-tools writes one (`rdb --command json`): an object for each database, whose members are the keys. */
+/**
+ * Returns whether a document begins like the output of rdb-tools (`rdb --command json`): one object per database, whose
+ * members are the keys.
+ */
 export function isOfRdbTools(head: string): boolean {
   return /^\s*\[\{\r?\n"/.test(head) && !/^\s*\[\{\r?\n"(?:key|value)"/i.test(head);
 }
 
-/** The strings of one database. Hashes look like sorted sets there. Throws RecordProblem. */
+/**
+ * Yields the strings of one database. Hashes are indistinguishable from sorted sets in this format. Throws
+ * RecordProblem.
+ */
 export function* recordsOfDatabase(json: Json, leftOut: LeftOut): Generator<KvRecord, void, undefined> {
   for (const [key, value] of Object.entries(json)) {
     if (typeof value === 'string') yield recordOf({ key, value });

@@ -1,9 +1,15 @@
-/** What a JSON object says in its own words: JSON.parse makes 12345678901234567000 of 12345678901234567890. */
+/**
+ * Extracts the original source text of a JSON member, because JSON.parse turns 12345678901234567890 into
+ * 12345678901234567000.
+ */
 import { type FieldName, fieldOf, NoText, RecordProblem } from './fields.js';
 
 const MAX_SHOWN = 60;
 
-/** Has a NoText of `work` say how to write it. @param text of the object */
+/**
+ * Runs `work` and extends any NoText error with how to quote the value.
+ * @param text The source text of the object.
+ */
 export function quoting<T>(text: string, work: () => T): T {
   try {
     return work();
@@ -19,7 +25,10 @@ export function quoting<T>(text: string, work: () => T): T {
 
 const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
-/** @param object JSON text. @param wanted a name in it, or what fieldOf makes of one */
+/**
+ * @param object The JSON text of an object.
+ * @param wanted A member name, or the result of `fieldOf` for one.
+ */
 function memberOf(object: string, wanted: string): string {
   let depth = 0;
   let name: string | undefined;

@@ -1,4 +1,4 @@
-/** Finds the objects in JSON text: one a line, in an array, or over several lines. */
+/** Finds the objects in JSON text, whether one per line, in an array or spanning several lines. */
 import { type DcacheError, reasonOf } from '../../base/errors.js';
 import { LeftOut } from '../redis-source/left-out.js';
 import { locate, malformed, RecordProblem, type Tell } from './fields.js';
@@ -9,7 +9,10 @@ import { type Line, linesOf } from './source-text.js';
 
 const JSON_EXAMPLE = '{"key": "fruit", "value": "cherry"}';
 
-/** An object a line. @param name of the file, for messages */
+/**
+ * Reads one object per line.
+ * @param name The file name, for messages.
+ */
 export function readLines(name: string, pieces: AsyncIterable<string>, tell: Tell): AsyncIterable<KvRecord> {
   return recordsOf(name, objectsOfLines(name, pieces), tell);
 }
@@ -32,7 +35,7 @@ async function* objectsOfLines(name: string, pieces: AsyncIterable<string>): Asy
 const TABLE_HINT =
   '. If it is a table, its first row must name the columns key and value, separated by a comma, a tab or a bar';
 
-/** Says what is wrong where something begins like an object. */
+/** Creates the error for a line that is not an object, with the syntax error if the line begins like one. */
 function noObject(name: string, { line, text }: Line, hint = ''): DcacheError {
   if (!text.trimStart().startsWith('{')) {
     return malformed(name, line, `this is not a JSON object; a line should look like ${JSON_EXAMPLE}${hint}`);
@@ -48,7 +51,10 @@ function noObject(name: string, { line, text }: Line, hint = ''): DcacheError {
   return malformed(name, line, 'this is not a JSON object');
 }
 
-/** An array of objects, or objects over several lines. @param head its beginning */
+/**
+ * Reads an array of objects, or objects that span several lines.
+ * @param head The beginning of the document.
+ */
 export async function* readDocument(
   name: string,
   head: string,
@@ -91,20 +97,23 @@ function parseObject(text: string): Json | undefined {
   }
 }
 
-/** The objects of a JSON document that does not have one a line: an array of them, or objects over several lines. From pieces of text cut anywhere. */
+/**
+ * Extracts objects from arbitrarily split chunks of a JSON document that is not one object per line: an array of
+ * objects, or objects that span several lines.
+ */
 class JsonObjects {
   private line = 1;
   private last = '';
-  /** Of brackets that are open, without that of the document's array. */
+  /** The number of open brackets, excluding that of the top-level array. */
   private depth = 0;
   private inArray = false;
   private inText = false;
   private isEscaped = false;
-  /** The object that has begun, and its line. */
+  /** The text of the incomplete object, and the line on which it starts. */
   private begun = '';
   private begunLine = 1;
 
-  /** The objects that end in `piece`, with the lines on which they begin. Throws RecordProblem. */
+  /** Yields the objects that end in `piece`, with their starting lines. Throws RecordProblem. */
   *read(piece: string): Generator<Line, void, undefined> {
     let start = 0;
     for (let at = 0; at < piece.length; at++) {
@@ -128,7 +137,7 @@ class JsonObjects {
     if (this.depth > 0) this.begun += piece.slice(start);
   }
 
-  /** Throws RecordProblem when the document was cut off. */
+  /** Throws RecordProblem if the document is truncated. */
   end(): void {
     if (this.depth > 0)
       throw new RecordProblem('the file is truncated: an object begins here and never ends', this.begunLine);

@@ -1,5 +1,6 @@
 /**
- * Records of what `memcached-tool HOST:PORT dump` writes: commands of memcached's protocol, each with its value behind it.
+ * Reads records from the output of `memcached-tool HOST:PORT dump`, which consists of memcached protocol commands, each
+ * followed by its value:
  *
  *   add fruit 0 1893456000 6\r\n
  *   cherry\r\n
@@ -10,19 +11,22 @@ import { type KvRecord, recordOf } from './record.js';
 const COMMAND = /^add (\S+) \d+ (-?\d+) (\d+)\r?\n$/;
 const TITLE = 'Dumping memcache contents';
 
-/** A key has at most 250 bytes, a number 20. */
+/** A key has at most 250 bytes, and a number at most 20. */
 const MAX_LINE_BYTES = 512;
 
-/** Longer ones are seconds since 1970 in this protocol. */
+/** In this protocol, larger expiry values are seconds since the Unix epoch. */
 const MAX_SECONDS_LEFT = 30 * 86_400;
 
-/** @param head the first bytes of a file */
+/** @param head The first bytes of the file. */
 export function isMemcachedDump(head: Buffer): boolean {
   const [first = '', second = ''] = head.toString('latin1').split(/(?<=\n)/, 2);
   return COMMAND.test(first.startsWith(TITLE) ? second : first);
 }
 
-/** @param name of the file, for messages. @param nowMs since 1970 */
+/**
+ * @param name The file name, for messages.
+ * @param nowMs The current time in ms since the Unix epoch.
+ */
 export async function* readMemcached(
   name: string,
   chunks: AsyncIterable<Buffer>,
@@ -67,7 +71,10 @@ class ByteReader {
     this.chunks = chunks[Symbol.asyncIterator]();
   }
 
-  /** With its end, one character a byte; empty at the end of the file, cut off where it is longer than any that is right. */
+  /**
+   * Returns the next line with its terminator, one character per byte. It is empty at the end of the file, and
+   * truncated if longer than any valid line.
+   */
   async line(): Promise<string> {
     while (!this.rest.subarray(0, MAX_LINE_BYTES).includes(10) && this.rest.length < MAX_LINE_BYTES) {
       if (!(await this.more())) break;
@@ -76,7 +83,7 @@ class ByteReader {
     return this.cut(end === -1 ? Math.min(this.rest.length, MAX_LINE_BYTES) : end + 1).toString('latin1');
   }
 
-  /** Undefined where the file has no more so many. */
+  /** Returns undefined if fewer than `length` bytes remain. */
   async take(length: number): Promise<Buffer | undefined> {
     while (this.rest.length < length) if (!(await this.more())) return undefined;
     return this.cut(length);

@@ -1,4 +1,4 @@
-/** The records of a file or of stdin, one after the other, whatever its size, in the forms in which people have them. */
+/** Streams the records of a file or stdin, of any size and in any of the common formats. */
 import { createReadStream } from 'node:fs';
 import { DcacheError } from '../../base/errors.js';
 import { fieldBytes } from '../../store/hashes/fields.js';
@@ -13,17 +13,17 @@ import { readYaml } from './read-yaml.js';
 import { textOf, withHead } from './source-text.js';
 import { findHeader } from './table-header.js';
 
-/** A batch has so many records, or so many bytes. */
+/** A batch is limited to this many records and this many bytes. */
 const BATCH_RECORDS = 1_000;
 const BATCH_BYTES = 4 * 1024 * 1024;
-/** From so many keys on nobody looks whether one comes again: that takes longer than to read them. */
+/** Duplicate detection stops after this many keys, because it would take longer than reading them. */
 const MAX_COMPARED = 100_000;
-/** So many bytes show that a file is a dump of memcached, whatever its first key. */
+/** This many bytes suffice to recognise a memcached dump, whatever its first key. */
 const HEAD_BYTES = 512;
-/** So many characters show what form a file has. */
+/** This many characters suffice to detect a file's format. */
 const HEAD_CHARACTERS = 16 * 1024;
 
-/** What files are called whose content does not say enough: "Error: none" would be YAML, too. */
+/** File name patterns for formats that content alone does not identify: "Error: none" is valid YAML too. */
 const BY_NAME: readonly (readonly [RegExp, RecordFormat])[] = [
   [/\.(?:csv|tsv)$/i, 'csv'],
   [/\.ya?ml$/i, 'yaml'],
@@ -32,30 +32,32 @@ const BY_NAME: readonly (readonly [RegExp, RecordFormat])[] = [
 ];
 
 export interface RecordSource {
-  /** For messages. */
+  /** The source's name, for messages. */
   readonly name: string;
-  /** Undefined: what it looks like. */
+  /** The format. If undefined, it is detected from the content. */
   readonly format?: RecordFormat | undefined;
-  /** Of a text that does not say its own; UTF-8 if left out. */
+  /** The encoding of text that does not declare its own. Defaults to UTF-8. */
   readonly encoding?: string | undefined;
   readonly stream: AsyncIterable<Uint8Array | string>;
-  /** Hears of what was passed over. */
+  /** Receives notes about skipped content. */
   readonly tell?: Tell;
 }
 
-/** @param path a file, or - for stdin. Reading fails later, in `readRecords`, if it cannot be opened. */
+/** @param path A file, or - for stdin. If it cannot be opened, `readRecords` fails later. */
 export function openRecords(path: string, format: RecordFormat | undefined): RecordSource {
   const byName = BY_NAME.find(([name]) => name.test(path))?.[1];
   const stream = path === '-' ? process.stdin : bytesOf(path);
   return { name: path === '-' ? 'stdin' : path, format: format ?? byName, stream };
 }
 
-/** Opened when it is read: nobody would hear before that why it cannot be. */
+/** Opens the file lazily on the first read, since no handler would receive an open error before that. */
 async function* bytesOf(path: string): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const chunk of createReadStream(path)) yield chunk as Uint8Array;
 }
 
-/** Throws as `readRecords`, after a batch of what stands before the line. Positions are in bytes. */
+/**
+ * Yields batches, with positions in bytes. Throws like `readRecords`, after yielding the records before the bad line.
+ */
 export async function* readBatches(source: RecordSource): AsyncGenerator<RecordBatch, void, undefined> {
   let position = 0;
   async function* counted(): AsyncGenerator<Uint8Array | string, void, undefined> {
@@ -94,7 +96,7 @@ export async function* readBatches(source: RecordSource): AsyncGenerator<RecordB
   yield { records, position };
 }
 
-/** Throws INVALID_ARGUMENT: file, line, and what is wrong there. */
+/** Yields the records of a source. Throws INVALID_ARGUMENT with the file, the line and the problem. */
 export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecord, void, undefined> {
   const { name, tell = () => undefined } = source;
   try {
@@ -119,7 +121,7 @@ export async function* readRecords(source: RecordSource): AsyncGenerator<KvRecor
   }
 }
 
-/** Undefined for an empty file. */
+/** Detects the format of a text file and returns its records, or undefined if the file is empty. */
 async function readText(source: RecordSource): Promise<AsyncIterable<KvRecord> | undefined> {
   const { name, stream, encoding, format, tell = () => undefined } = source;
   const [head, text] = await withHeadText(textOf(name, stream, encoding));
@@ -158,7 +160,7 @@ async function withHeadText(pieces: AsyncGenerator<string, void, undefined>): Pr
   return [begun.join(''), all()];
 }
 
-/** Whether it is one array, or has objects over several lines or several in one. */
+/** Returns whether the text is one array, has objects that span lines, or has several objects on one line. */
 function isDocument(head: string): boolean {
   const [line = ''] = head.trimStart().split(/[\r\n]/, 1);
   return line.startsWith('[') || /[{[,:]\s*$|\}\s*\{/.test(line);

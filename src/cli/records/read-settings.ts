@@ -1,11 +1,11 @@
-/** Records of files of settings, which have a key and its value in each line: `.env`, and `.properties` of Java. */
+/** Reads records from settings files with one key and value per line: `.env` and Java's `.properties`. */
 import { locate, RecordProblem } from './fields.js';
 import { type KvRecord, recordOf } from './record.js';
 import { linesOf } from './source-text.js';
 
 export type SettingsFormat = 'env' | 'properties';
 
-/** @param name of the file, for messages */
+/** @param name The file name, for messages. */
 export async function* readSettings(
   name: string,
   format: SettingsFormat,
@@ -30,7 +30,7 @@ export async function* readSettings(
   }
 }
 
-/** Only what all programs that read .env understand alike. Throws RecordProblem. */
+/** Parses a line of .env, accepting only syntax on which all .env parsers agree. Throws RecordProblem. */
 function variableOf(line: string): [string, string] {
   const [, key, typed = ''] = /^\s*(?:export\s+)?([^\s=#"'`]+)\s*=\s*(.*)$/.exec(line) ?? [];
   if (key === undefined) throw new RecordProblem('expected a line like FRUIT=cherry');
@@ -52,7 +52,7 @@ function unclear(problem: string): RecordProblem {
 
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
 
-/** As java.util.Properties reads a line. */
+/** Parses a line as java.util.Properties does. */
 function propertyOf(line: string): [string, string] {
   const [, key = '', value = ''] = /^\s*((?:\\.|[^\\\s=:])*)\s*(?:[=:]\s*)?(.*)$/s.exec(line) ?? [];
   return [withoutEscapes(key), withoutEscapes(value)];

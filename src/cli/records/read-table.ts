@@ -1,4 +1,4 @@
-/** Records that are the rows of a table. */
+/** Reads records from the rows of a table. */
 import type { Field } from '../../store/hashes/fields.js';
 import { CsvReader, type Row } from './csv-reader.js';
 import { drawnRows } from './drawn-table.js';
@@ -6,7 +6,7 @@ import { locate, RecordProblem, type Tell } from './fields.js';
 import { type Fields, type KvRecord, recordOf, withFields } from './record.js';
 import type { Header } from './table-header.js';
 
-/** @param name of the file, for messages */
+/** @param name The file name, for messages. */
 export async function* readTable(
   name: string,
   header: Header,
@@ -54,7 +54,7 @@ async function* rowsOf(name: string, header: Header, pieces: AsyncIterable<strin
 
 type Cells = Fields & { field?: string };
 
-/** Throws RecordProblem. */
+/** Maps a row's fields to their columns. Throws RecordProblem. */
 function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
   const isSpare = (field: string, i: number): boolean => (names[i] ?? '') === '' && field.trim() !== '';
   if (fields.length < columns.length || fields.some(isSpare)) {
@@ -73,7 +73,7 @@ function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
   return cells;
 }
 
-/** As databases write that there is nothing. */
+/** Returns whether a cell is a database export's notation for NULL. */
 function isNull(cell: unknown): boolean {
   return cell === '\\N' || cell === 'NULL';
 }
@@ -94,7 +94,7 @@ const ESCAPES: Doubt = {
   advice: '; if they stand for line breaks and tabs, export the table as CSV',
 };
 
-/** What may not be meant as it was read: counted, and told when all is loaded. */
+/** Counts values that may have been misinterpreted, and reports them after everything is loaded. */
 class Doubts {
   private readonly header: Header;
   private readonly found = new Map<Doubt, { count: number; readonly line: number }>();
@@ -103,7 +103,7 @@ class Doubts {
     this.header = header;
   }
 
-  /** Whether the row has a value. */
+  /** Returns whether the row has a value. */
   mayLoad({ line, hasBlanks }: Row, { key, value }: Cells): boolean {
     if (value === '\\N') {
       this.count(NO_VALUE, line);
@@ -131,13 +131,13 @@ class Doubts {
   }
 }
 
-/** Hashes whose fields have a row each, those of one hash behind one another. */
+/** Assembles hashes from tables with one row per field, in which the rows of a hash are consecutive. */
 class Hashes {
   private record: KvRecord | undefined;
   private fields: Field[] = [];
   private readonly ended = new Set<string>();
 
-  /** The hash that ends before this row, if one does. Throws RecordProblem. */
+  /** Returns the hash that ends before this row, if any. Throws RecordProblem. */
   add({ field = '', ...cells }: Cells): KvRecord | undefined {
     const row = recordOf(cells);
     const added = { name: Buffer.from(field), value: row.value };
@@ -155,7 +155,7 @@ class Hashes {
     return ended;
   }
 
-  /** The last one. Throws RecordProblem. */
+  /** Returns the last hash. Throws RecordProblem. */
   end(): KvRecord | undefined {
     return this.record === undefined ? undefined : withFields(this.record, this.fields);
   }

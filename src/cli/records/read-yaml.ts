@@ -1,15 +1,18 @@
-/** Records of a YAML file: keys with their values, or a list of records as JSON lines have them. Every value is text, as it stands there. */
+/**
+ * Reads records from a YAML file: either a mapping of keys to values, or a list of records as in JSON lines. Every
+ * value is read as literal text.
+ */
 import { type Document, isMap, isScalar, isSeq, LineCounter, type Node, parseDocument, type YAMLMap } from 'yaml';
 import { locate, malformed, RecordProblem, type Tell } from './fields.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
 import { type Line, linesOf } from './source-text.js';
 
-/** So much is parsed at once, up to the end of an entry. */
+/** The amount of text parsed at a time, extended to the end of an entry. */
 const PART_CHARACTERS = 8 * 1024;
-/** Of one entry: the time that broken YAML takes grows with the square of its length. */
+/** The size limit for one entry, because parsing malformed YAML takes quadratic time. */
 const MAX_PART_CHARACTERS = 64 * 1024;
 
-/** @param name of the file, for messages */
+/** @param name The file name, for messages. */
 export async function* readYaml(
   name: string,
   pieces: AsyncIterable<string>,
@@ -42,7 +45,7 @@ export async function* readYaml(
   if (unknown.size > 0) tell(`fields that are not loaded: ${[...unknown].join(', ')}`);
 }
 
-/** Throws RecordProblem. */
+/** Parses one part of the YAML text. Throws RecordProblem. */
 function parsed(text: string, lineCounter: LineCounter): Document.Parsed {
   try {
     // "failsafe" knows no numbers, which 1.10 or 007 would not survive.
@@ -53,7 +56,7 @@ function parsed(text: string, lineCounter: LineCounter): Document.Parsed {
   }
 }
 
-/** Whole entries, which begin where a line is not indented. */
+/** Splits the text into parts of complete entries. An entry begins at an unindented line. */
 async function* partsOf(name: string, pieces: AsyncIterable<string>): AsyncGenerator<Line, void, undefined> {
   let line = 1;
   let text = '';
@@ -71,13 +74,13 @@ async function* partsOf(name: string, pieces: AsyncIterable<string>): AsyncGener
   yield { line, text: text.slice(0, -1) };
 }
 
-/** Throws RecordProblem. */
+/** Converts a list item into a record. Throws RecordProblem. */
 function recordOfItem(item: unknown, unknown: Set<string>): KvRecord {
   if (!isMap(item)) throw new RecordProblem('this is not a record, like {key: fruit, value: cherry}');
   return recordOfJson(Object.fromEntries(textsOf(item.items)), unknown);
 }
 
-/** Throws RecordProblem. */
+/** Converts the pairs of a mapping into strings. Throws RecordProblem. */
 function textsOf(pairs: YAMLMap['items']): (readonly [string, string])[] {
   return pairs.map(({ key, value }) => {
     if (!isScalar(key)) throw new RecordProblem('a key is not a string');

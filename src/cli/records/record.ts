@@ -1,4 +1,7 @@
-/** A key with its value as files of `kv load` and `kv dump` hold them: one JSON object a line, or one row of a CSV table. */
+/**
+ * Defines a key-value record in the files of `kv load` and `kv dump`: one JSON object per line, or one row of a CSV
+ * table.
+ */
 import { durationMs } from '../../base/amounts.js';
 import { presentKey, presentValue } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -10,31 +13,32 @@ import { elementsOfJson, KINDS_WITH_ELEMENTS, presentCollection } from './collec
 import { type FieldName, fieldOf, fieldsOfJson, isAboutTime, NoText, RecordProblem, TIME_FIELDS } from './fields.js';
 
 export interface KvRecord {
-  /** As the store has it: with the mark of its database. */
+  /** The key in the store's form, including its database marker. */
   readonly key: Buffer;
-  /** Empty if it is a hash. */
+  /** The value, which is empty for a hash. */
   readonly value: Buffer;
   readonly ttlMs: number | undefined;
   /** When the key expires, in ms since 1970. It takes precedence over `ttlMs`, which counts from the load. */
   readonly endsAtMs?: number;
-  /** Of a collection. */
+  /** The fields, if the record is a collection. */
   readonly fields?: readonly Field[];
-  /** Which kind; left out: a hash. */
+  /** The collection type. Defaults to a hash. */
   readonly of?: Collection;
 }
 
-/** Records that are set together. */
+/** A batch of records that are set together. */
 export interface RecordBatch {
   readonly records: readonly KvRecord[];
-  /** How far their source has been read with them, in the unit of its total. */
+  /** The read position in the source after these records, in the unit of the source's total. */
   readonly position: number;
 }
 
 export type Fields = Partial<Record<FieldName, unknown>>;
 
 /**
- * One line for `kv load`: text where the bytes are UTF-8, else base64. Some programs take U+2028 and U+2029 for line ends.
- * Earlier releases read `ttlMs` and skip `endsAtMs`; they would refuse a field whose name contains "expir".
+ * Formats one line for `kv load`, as text if the bytes are UTF-8 and otherwise as base64. U+2028 and U+2029 are escaped
+ * because some programs treat them as line breaks. Earlier releases read `ttlMs` and skip `endsAtMs`; they would refuse
+ * a field whose name contains "expir".
  */
 export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, nowMs: number): string {
   const shown = fields === undefined ? presentValue(value) : presentCollection(fields, of);
@@ -45,7 +49,10 @@ export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, now
   return `${line}\n`;
 }
 
-/** @param unknown gets the names of members that are no fields of a record. Throws RecordProblem. */
+/**
+ * Converts a JSON object into a record. Throws RecordProblem.
+ * @param unknown Receives the names of members that are not record fields.
+ */
 export function recordOfJson(json: Readonly<Record<string, unknown>>, unknown: Set<string>): KvRecord {
   const { found, others } = collectionIn(json);
   const fields: Fields = found === undefined ? {} : { value: '' };
@@ -68,7 +75,7 @@ interface FoundCollection {
   readonly of?: Collection;
 }
 
-/** Throws RecordProblem. */
+/** Separates the collection member, if any, from the other members. Throws RecordProblem. */
 function collectionIn(json: Readonly<Record<string, unknown>>): {
   readonly found?: FoundCollection;
   readonly others: Readonly<Record<string, unknown>>;
@@ -90,13 +97,13 @@ function collectionIn(json: Readonly<Record<string, unknown>>): {
   return { others: json };
 }
 
-/** A hash. Throws RecordProblem. */
+/** Returns the record as a hash with these fields. Throws RecordProblem. */
 export function withFields(record: KvRecord, fields: readonly Field[]): KvRecord {
   checkValueBytes(fields.reduce((sum, field) => sum + fieldBytes(field), 0));
   return { ...record, fields };
 }
 
-/** Throws RecordProblem. */
+/** Builds and validates a record from its fields. Throws RecordProblem. */
 export function recordOf(fields: Fields): KvRecord {
   const key = bytesOf(fields, 'key');
   const value = bytesOf(fields, 'value');
@@ -116,7 +123,7 @@ function expiryTimeOf(value: unknown): number {
   );
 }
 
-/** 0 if none is said. */
+/** Returns the database number, which defaults to 0. */
 function databaseIn({ db }: Fields): number {
   if (db === undefined || db === null || db === '') return 0;
   const number = numberOf(db);
@@ -129,7 +136,7 @@ function checkValueBytes(bytes: number): void {
   throw new RecordProblem(`the value has ${bytes} bytes; a value has at most ${LIMITS.maxValueBytes}`);
 }
 
-/** In ms, undefined for no end. */
+/** Returns the TTL in ms, or undefined if the key does not expire. */
 function lifetimeOf(fields: Fields): number | undefined {
   const given = (['ttlMs', 'ttlSeconds', 'ttl'] as const).filter((name) => !isNoEnd(fields[name]));
   const [name] = given;
@@ -149,15 +156,15 @@ function lifetimeOf(fields: Fields): number | undefined {
   throw new RecordProblem(`${name} is ${shown}; it must be ${least}, or -1 for no expiry`);
 }
 
-/** -1 is what TTL and PTTL of Redis answer for a key that lives for ever. */
+/** Returns whether the value means no expiry. Redis's TTL and PTTL return -1 for a persistent key. */
 function isNoEnd(value: unknown): boolean {
   return value === undefined || value === null || value === '' || value === -1 || value === '-1';
 }
 
-/** As spreadsheets write it too: 60000.0 or 6.0E+04, but not 60.000, which is either of two. */
+/** Also matches numbers as spreadsheets write them, such as 60000.0 or 6.0E+04, but not the ambiguous 60.000. */
 const NUMBER = /^\s*(?:\d+(?:\.\d{1,2})?|\d(?:\.\d+)?e\+?\d+)\s*$/i;
 
-/** NaN for what is none. */
+/** Parses a number, and returns NaN for anything else. */
 function numberOf(value: unknown): number {
   if (typeof value === 'number') return value;
   return typeof value === 'string' && NUMBER.test(value) ? Number(value) : NaN;

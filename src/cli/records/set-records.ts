@@ -9,8 +9,9 @@ import { exitBySignal, handleInterrupt } from '../../system/stop-signals.js';
 import { LIMITS } from '../../base/limits.js';
 
 /**
- * @param ttlMs for records without a time of their own. @returns how many keys were set, and how many had already expired.
- * Rejects with what has gone wrong and how many were set before; Ctrl-C tells it, too.
+ * Rejects with the failure and the number of keys set before it. Ctrl-C also reports that number.
+ * @param ttlMs The TTL for records that have none of their own.
+ * @returns How many keys were set, and how many had already expired.
  */
 export async function setRecords(
   client: DcacheClient<Buffer>,
@@ -52,7 +53,10 @@ function keysWere(count: number): string {
   return count === 1 ? '1 key was' : `${count} keys were`;
 }
 
-/** All of a batch are set at once, and a small value would overtake a large one that stands before it. */
+/**
+ * Keeps only the last record of each key. A batch is set concurrently, so a small value could overtake an earlier large
+ * one.
+ */
 function lastOfEachKey(records: readonly KvRecord[]): readonly KvRecord[] {
   const last = new Map(records.map((record) => [record.key.toString('latin1'), record]));
   return last.size === records.length ? records : [...last.values()];

@@ -1,15 +1,15 @@
-/** The text of a file of records, piece by piece, whatever encoding it was saved in; and its lines. */
+/** Decodes a record file in any encoding into chunks of text, and splits text into lines. */
 import { DcacheError } from '../../base/errors.js';
 import { encodingOf, TextPieces, UnreadableText } from '../../node/text-encoding.js';
 import { refuseForeignBytes } from './foreign-files.js';
 
-/** What the first bytes say is known by then. */
+/** This many bytes suffice to detect the encoding and binary formats. */
 const HEAD_BYTES = 16;
 
 /**
- * UTF-8 comes in whole lines.
- * @param encoding of a file that does not say its own by a byte-order mark or by being UTF-16; UTF-8 if left out.
- * Throws INVALID_ARGUMENT for what is no text or no such text, after what stands before that line.
+ * Yields the decoded text; UTF-8 is yielded in complete lines. Throws INVALID_ARGUMENT for binary data or invalid
+ * encoding, after yielding the text before that line.
+ * @param encoding The encoding of a file that has no byte-order mark and is not UTF-16. Defaults to UTF-8.
  */
 export async function* textOf(
   name: string,
@@ -43,7 +43,7 @@ function unreadable(name: string, { message, encoding }: UnreadableText): Dcache
   return new DcacheError('INVALID_ARGUMENT', `${name}: ${message}. ${advice}`);
 }
 
-/** The first `bytes`, or what there is, and all of it. */
+/** Returns the first `bytes` bytes, or fewer if the stream is shorter, together with the complete stream. */
 export async function withHead(
   stream: AsyncIterable<Uint8Array | string>,
   bytes: number,
@@ -81,12 +81,12 @@ async function* wholeLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer
 }
 
 export interface Line {
-  /** From 1. */
+  /** The 1-based line number. */
   readonly line: number;
   readonly text: string;
 }
 
-/** Ended by \n, \r\n or \r, and by nothing else: JSON has U+2028 within its texts. */
+/** Splits text at \n, \r\n and \r only, since JSON strings may contain U+2028. */
 export async function* linesOf(pieces: AsyncIterable<string>): AsyncGenerator<Line, void, undefined> {
   let line = 0;
   let begun: string[] = [];

@@ -1,34 +1,38 @@
-/** Finds the row of a table that names its columns, and so what stands between them: commas, semicolons, tabs or bars. */
+/** Finds a table's header row, and from it the delimiter: comma, semicolon, tab or vertical bar. */
 import { drawnCells, isDrawnLine } from './drawn-table.js';
 import { type FieldName, fieldOf, isAboutTime, RecordProblem, TIME_FIELDS } from './fields.js';
 
 export interface Header {
-  /** From 1. */
+  /** The 1-based line number. */
   readonly line: number;
   readonly delimiter: string;
-  /** Whether its names have blanks around them, which then are no part of the fields either. */
+  /** Whether the column names are padded with blanks, in which case fields are trimmed too. */
   readonly isPadded: boolean;
-  /** Whether it is drawn for the eye; `isFramed`: with bars at both ends of a line. */
+  /** Whether the table is formatted for display. `isFramed` means that lines have bars at both ends. */
   readonly isDrawn: boolean;
   readonly isFramed: boolean;
-  /** Undefined for a column that is not loaded. */
+  /** The meaning of each column, or undefined for one that is not loaded. */
   readonly columns: readonly (Column | undefined)[];
-  /** As they stand there; empty for a column without one. */
+  /** The column names as written. An unnamed column has an empty name. */
   readonly names: readonly string[];
 }
 
-/** `field`: of hashes, a row for each of their fields. */
+/** A `field` column holds hash field names, with one row per field. */
 export type Column = FieldName | 'field';
 
-/** Rows in which the header may be. */
+/** The number of leading rows that are searched for the header. */
 const MAX_ROWS = 20;
 
-/** Above it may be empty rows, `sep=;` of Excel, `#TYPE ...` of PowerShell, and a line that is drawn. */
+/**
+ * Matches lines that may precede the header, besides table borders: empty rows, Excel's `sep=;` and PowerShell's `#TYPE
+ * ...`.
+ */
 const ABOVE = /^[\s,;|"]*$|^"?sep=.?"?[\s,;]*$|^#TYPE /i;
 
 /**
- * @param text the beginning of the file
- * @returns undefined where no row names a key and a value. Throws RecordProblem for one that would lose something.
+ * Throws RecordProblem for a header that would lose data.
+ * @param text The beginning of the file.
+ * @returns The header, or undefined if no row names both a key and a value column.
  */
 export function findHeader(text: string): Header | undefined {
   const lines = text.split(/\r\n|\r|\n/, MAX_ROWS);
@@ -58,7 +62,10 @@ export function findHeader(text: string): Header | undefined {
   return undefined;
 }
 
-/** A column `field` between key and value is that of hashes, as HSET takes them; elsewhere it may be anything. */
+/**
+ * A `field` column between key and value denotes hash fields, in HSET's argument order. In any other position it has no
+ * special meaning.
+ */
 function columnsOf(names: readonly string[]): (Column | undefined)[] {
   const columns: (Column | undefined)[] = names.map(fieldOf);
   const field = names.findIndex((name) => /^(?:hash[ _-]?)?field$/i.test(name));

@@ -1,4 +1,7 @@
-/** `cluster recover --accept-data-loss`: says what will be lost, asks, and declares it. */
+/**
+ * Implements `cluster recover --accept-data-loss`: describes what will be lost, asks for confirmation and declares the
+ * loss.
+ */
 import { createInterface } from 'node:readline/promises';
 import { acceptLosses, fetchLosses } from '../../grpc/cluster-client.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
@@ -14,16 +17,16 @@ import { fetchReport } from '../report-source.js';
 import { startCommand } from '../hints/start-command.js';
 import { plainTable } from '../tables/tables.js';
 
-/** Longer than a node waits for it to be in force. */
+/** The request timeout, which is longer than a node waits for the declaration to take effect. */
 const DECLARE_MS = 15_000;
 const MAX_TRIES = 3;
 
 export interface AcceptLossDeps {
   readonly flags: Connection;
   readonly say: (text: string) => void;
-  /** Whether a person says yes; undefined: there is nobody to ask. */
+  /** Asks the operator for confirmation. Undefined if there is no terminal to ask on. */
   readonly confirm: ((question: string) => Promise<boolean>) | undefined;
-  /** Whether that has been said already, by --yes. */
+  /** Whether --yes has already confirmed the loss. */
   readonly isConfirmed: boolean;
 }
 
@@ -32,7 +35,10 @@ export interface AcceptedLosses {
   readonly accepted: boolean;
 }
 
-/** Resolves with `accepted` false when no group is lost, or the person says no. Rejects with INVALID_ARGUMENT when nobody can be asked. */
+/**
+ * Resolves with `accepted` false if no group is lost or the operator declines. Rejects with INVALID_ARGUMENT if
+ * confirmation cannot be requested.
+ */
 export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLosses> {
   const { flags, say } = deps;
   const losses = await askCluster(flags, fetchLosses);
@@ -55,21 +61,27 @@ export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLoss
   return { losses, accepted: true };
 }
 
-/** While nodes are away that may come back with what they held, there is nothing to decide; but something to do. */
+/**
+ * Lists what the operator can do. While nodes that may return with their data are down, there is nothing to decide, but
+ * there is something to do.
+ */
 export function whatElse(report: ClusterReport): readonly string[] {
   const { toDo } = explain(report, recoveryState(report, new Map()), startCommand);
   if (toDo.length === 0) return [];
   return ['', 'What you can do:', ...toDo.map((step) => `  - ${step}`)];
 }
 
-/** Each step, up to the one that was asked for. */
+/** Lists the steps that bring up the missing nodes, ending with running this command again. */
 export function whoIsNeeded(missing: readonly string[], report: ClusterReport): string {
   const steps = missing.flatMap((nodeId) => toBeginEmpty(nodeId, report, startCommand));
   const told = `partitions restart empty on ${missing.join(', ')}, so a node with that id must be up first`;
   return [`${told}:`, ...steps.map((step) => `  - ${step}`), 'Then run this command again.'].join('\n');
 }
 
-/** What was agreed to is for these epochs; what another leader has not heard of, or not all of, is said again. */
+/**
+ * Declares the losses. The confirmation applies to these epochs only. Losses that a new leader has not received, or
+ * only in part, are sent again.
+ */
 async function declare(flags: AcceptLossDeps['flags'], losses: readonly GroupLossReport[]): Promise<void> {
   let left = losses;
   for (let tries = 1; left.length > 0; tries++) {
@@ -101,9 +113,8 @@ const FATES: Readonly<Record<string, string>> = {
 };
 
 /**
- * What declaring a loss would do, in words and numbers for whoever has to decide.
- *
- * A table of the groups, and below it what that comes to for the cluster.
+ * Describes the effect of declaring a loss for the operator who must decide: a table of the groups, followed by the
+ * totals for the cluster.
  */
 export function describeLoss(losses: readonly GroupLossReport[], map: MapReport): string {
   const partitions = Array.from({ length: map.k }, (_, position) => `partition ${position}`);
@@ -150,7 +161,7 @@ function counted(losses: readonly GroupLossReport[], fate: string, total: number
   return count === 0 ? '' : `  ${count} (${share(count, total)}) ${what}`;
 }
 
-/** "20%" */
+/** Formats a percentage, for example "20%". */
 function share(part: number, total: number): string {
   return `${Math.round((100 * part) / Math.max(1, total))}%`;
 }
@@ -160,9 +171,8 @@ function names(list: readonly string[]): string {
 }
 
 /**
- * A question to the person at the terminal.
- *
- * Asks on stderr, so that stdout stays for the answer; undefined without a terminal. Only "yes" is a yes.
+ * Returns a function that asks the operator at the terminal, or undefined without a terminal. It prompts on stderr to
+ * keep stdout for the result, and accepts only "yes".
  */
 export function confirmWithOperator(): ((question: string) => Promise<boolean>) | undefined {
   if (!process.stdin.isTTY || !process.stderr.isTTY) return undefined;

@@ -1,4 +1,4 @@
-/** Shows what `cluster recover` sees to a person: a bar a node on a terminal; otherwise now and then a line. */
+/** Displays the progress of `cluster recover`: one bar per node on a terminal, and otherwise an occasional line. */
 import { startBars, type ProgressBars } from '../output/progress-bars.js';
 import {
   describeEvent,
@@ -7,13 +7,13 @@ import {
   type RecoveryEvent,
 } from '../../reports/status/recovery-events.js';
 
-/** Without bars: between two lines about the same stage of a node. */
+/** The interval between two lines about the same stage of a node when there are no bars. */
 const LINE_MS = 5_000;
 
 export class RecoveryScreen {
   private readonly say: (line: string) => void;
   private readonly bars: ProgressBars | undefined;
-  /** By node: what was said last. */
+  /** What was last printed for each node. */
   private readonly said = new Map<string, { readonly stage: string; readonly atMs: number }>();
 
   private constructor(say: (line: string) => void, bars: ProgressBars | undefined) {
@@ -21,7 +21,10 @@ export class RecoveryScreen {
     this.bars = bars;
   }
 
-  /** @param say writes a line where there are no bars. @param mayShowBars if there is a terminal */
+  /**
+   * @param say Writes a line when there are no bars.
+   * @param mayShowBars Whether to show bars if there is a terminal.
+   */
   static async open(say: (line: string) => void, mayShowBars: boolean): Promise<RecoveryScreen> {
     return new RecoveryScreen(say, mayShowBars ? await startBars() : undefined);
   }

@@ -1,6 +1,6 @@
 /**
- * The state of `cluster recover`: looks at one status report after the other and says what is new in it, and whether the watch is
- * over. Pure: time is an argument.
+ * Holds the state of `cluster recover`. It consumes successive status reports, and reports what changed and whether the
+ * watch is finished. Pure: time is an argument.
  */
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
@@ -12,38 +12,44 @@ import { explain, type Explanation } from '../../reports/status/explanation.js';
 import { progressEvent, type RecoveryEvent } from '../../reports/status/recovery-events.js';
 
 /**
- * `whole`: all that is watched has everything. `loss`: the same, but a declared loss has not been acknowledged; or a group is lost, and
- * somebody has to decide. `not-whole`: there is more to come.
+ * The outcome of a watch. `whole`: all watched nodes are fully in sync. `loss`: they are, but a declared loss is
+ * unacknowledged; or a group is lost and the operator must decide. `not-whole`: recovery is still in progress.
  */
 export type Verdict = 'whole' | 'loss' | 'not-whole';
 
-/** raft mode: a node that is no further behind than this is as near as any follower of a busy cluster. */
+/** In raft mode, a node that lags by at most this many entries is as current as any follower of a busy cluster. */
 const NEAR_ENTRIES = 512;
-/** How long a node that was up does not answer before somebody is told to start it. */
+/** How long a previously running node must be unresponsive before the operator is told to start it. */
 const DOWN_SETTLES_MS = 3_000;
-/** How long a group has to be lost before the watch ends with it: `--on-loss reset` goes on by itself by then. */
+/**
+ * How long a group must be lost before the watch ends with that verdict. By then `--on-loss reset` has recovered
+ * automatically.
+ */
 const LOSS_SETTLES_MS = 5_000;
 
 export class RecoveryWatch {
   private readonly asked: readonly string[];
-  /** raft mode. */
+  /** The catch-up target of each node, in raft mode. */
   private readonly goals = new Map<string, EntryGoal>();
-  /** Of those that are not back: since when. */
+  /** The time since which each node that has not returned has been missing. */
   private readonly missingSinceMs = new Map<string, number>();
-  /** Of every node that has been seen up: since when it has not answered; Infinity: it answers. */
+  /** For every node that has been seen up, the time since which it has not responded, or Infinity if it responds. */
   private readonly downSinceMs = new Map<string, number>();
-  /** By node: what has been said last. */
+  /** What was last reported for each node. */
   private readonly reported = new Map<string, string>();
   private lostSinceMs: number | undefined;
   private state: readonly RecoveringNode[] = [];
   private report: ClusterReport | undefined;
 
-  /** @param asked only these nodes; empty: all. */
+  /** @param asked The nodes to watch, or empty for all. */
   constructor(asked: readonly string[]) {
     this.asked = asked;
   }
 
-  /** What is new. @param report undefined: nobody answers. Throws INVALID_ARGUMENT for a node that the cluster has never heard of. */
+  /**
+   * Returns the new events. Throws INVALID_ARGUMENT for a node that is unknown to the cluster.
+   * @param report Undefined if no node responded.
+   */
   observe(report: ClusterReport | undefined, nowMs: number): readonly RecoveryEvent[] {
     this.report = report;
     if (report === undefined) return this.news('', { event: 'unreachable' });
@@ -56,7 +62,7 @@ export class RecoveryWatch {
     return [...this.state.flatMap((node) => this.onNode(node, report, nowMs)), ...this.onLoss(report, nowMs)];
   }
 
-  /** How things are, by the last report. */
+  /** The verdict according to the last report. */
   get verdict(): Verdict {
     if (this.report === undefined) return 'not-whole';
     if (lostGroups(this.report).length > 0) return 'loss';
@@ -64,30 +70,30 @@ export class RecoveryWatch {
     return reportsLoss(this.report) ? 'loss' : 'whole';
   }
 
-  /** Whether waiting longer changes nothing. */
+  /** Returns whether waiting longer would change nothing. */
   isOver(nowMs: number): boolean {
     if (this.lostSinceMs !== undefined) return nowMs - this.lostSinceMs >= LOSS_SETTLES_MS;
     return this.verdict !== 'not-whole';
   }
 
-  /** Those that have not everything, of the nodes that are watched. One that is up and waits for them is not missing. */
+  /** The watched nodes that are not fully in sync. A node that is up and only waiting for them is not included. */
   get missing(): readonly RecoveringNode[] {
     const notBack = this.state.filter(({ stage }) => stage !== 'back' && stage !== 'short-of-nodes');
     const others = notBack.filter(({ stage }) => stage !== 'starting');
     return others.length > 0 ? others : notBack;
   }
 
-  /** The last report; undefined when nobody answered. */
+  /** The last report, or undefined if no node responded. */
   get last(): ClusterReport | undefined {
     return this.report;
   }
 
-  /** Whether anybody has ever answered. */
+  /** Whether any node has ever responded. */
   get hasSeen(): boolean {
     return this.state.length > 0;
   }
 
-  /** Of the whole cluster, or with nothing in it if nobody answered. */
+  /** Explains the state of the whole cluster. The explanation is empty if no node responded. */
   explain(): Explanation {
     if (this.report === undefined) {
       return { summary: 'no node is reachable', missing: [], underWay: [], order: [], toDo: ['start a node'] };
@@ -99,7 +105,7 @@ export class RecoveryWatch {
     return nodes.some(({ role }) => role === 'leader') && (map === undefined || map.groups.length > 0);
   }
 
-  /** What a node is to have is what was committed when it was first seen behind: others go on writing. */
+  /** A node's target is the commit index at the time it was first seen lagging, because writes continue meanwhile. */
   private setGoals(report: ClusterReport): void {
     if (report.map !== undefined) return;
     const to = committedIn(report);

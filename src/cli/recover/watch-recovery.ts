@@ -1,4 +1,4 @@
-/** `cluster recover`: looks at a cluster again and again until all that is watched is whole, or the time is over. */
+/** Polls a cluster for `cluster recover` until all watched nodes are in sync or the timeout expires. */
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
 import type { RecoveryEvent } from '../../reports/status/recovery-events.js';
@@ -7,18 +7,18 @@ import { RecoveryWatch } from './recovery-watch.js';
 const POLL_MS = 250;
 
 export interface WatchDeps {
-  /** Rejects with a DcacheError; a retryable one is tried again. */
+  /** Fetches a report. Rejects with a DcacheError; retryable errors are retried. */
   readonly fetchReport: () => Promise<ClusterReport>;
   readonly tell: (event: RecoveryEvent) => void;
-  /** Only these nodes; empty: all. */
+  /** The nodes to watch, or empty for all. */
   readonly asked: readonly string[];
-  /** 0: one look. */
+  /** How long to watch. 0 polls once. */
   readonly waitMs: number;
-  /** Ends the watch with what has been seen by then. */
+  /** Ends the watch with the state seen so far. */
   readonly signal: AbortSignal;
 }
 
-/** Resolves with the last state. Rejects when nobody has ever answered, and with INVALID_ARGUMENT for a node that is not there. */
+/** Resolves with the final state. Rejects if no node ever responded, and with INVALID_ARGUMENT for an unknown node. */
 export async function watchRecovery(deps: WatchDeps): Promise<RecoveryWatch> {
   const { tell, waitMs, signal } = deps;
   const watch = new RecoveryWatch(deps.asked);
@@ -32,7 +32,7 @@ export async function watchRecovery(deps: WatchDeps): Promise<RecoveryWatch> {
   }
 }
 
-/** Undefined when nobody answers who has answered before. */
+/** Fetches a report, or returns undefined if a cluster that responded earlier no longer does. */
 async function look({ fetchReport }: WatchDeps, watch: RecoveryWatch): Promise<ClusterReport | undefined> {
   try {
     return await fetchReport();

@@ -1,16 +1,19 @@
-/** Where a Redis is that `kv load` reads from, as its clients write it. A password may be anywhere in such a text: no message repeats any of it. */
+/**
+ * Parses the URL of the Redis that `kv load` reads from, in the form that Redis clients use. A password may appear
+ * anywhere in such text, so no message repeats any of it.
+ */
 import { DcacheError } from '../../base/errors.js';
 
 export interface RedisAddress {
-  /** Without brackets. */
+  /** The host, without IPv6 brackets. */
   readonly host: string;
   readonly port: number;
   readonly isTls: boolean;
-  /** Empty: the default user. */
+  /** The user name, or empty for the default user. */
   readonly user: string;
-  /** Empty: none. */
+  /** The password, or empty for none. */
   readonly password: string;
-  /** Undefined: all. */
+  /** The database to read, or undefined for all. */
   readonly database: number | undefined;
 }
 
@@ -24,17 +27,20 @@ const IS_TLS: ReadonlyMap<string, boolean> = new Map([
   ['valkeys:', true],
 ]);
 
-/** Whether it is meant as an address, and not as the name of a file. */
+/** Returns whether the text is meant as a URL rather than a file name. */
 export function isUrl(text: string): boolean {
   return /^[a-z][a-z0-9+.-]*:\/\//i.test(text);
 }
 
-/** host:port, for messages. */
+/** Formats the address as host:port, for messages. */
 export function nameOf({ host, port }: Pick<RedisAddress, 'host' | 'port'>): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-/** Throws INVALID_ARGUMENT. @param otherPassword for an address without one */
+/**
+ * Parses a Redis URL. Throws INVALID_ARGUMENT.
+ * @param otherPassword The password to use if the URL has none.
+ */
 export function parseRedisAddress(text: string, otherPassword = ''): RedisAddress {
   const scheme = text.slice(0, text.indexOf(':') + 1).toLowerCase();
   const isTls = IS_TLS.get(scheme);

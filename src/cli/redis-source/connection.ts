@@ -1,20 +1,20 @@
-/** One connection to a Redis that is read from: many commands at a time, and no word of it is lost or asked twice. */
+/** Wraps one pipelined connection to a source Redis. No reply is lost and no command is sent twice. */
 import type { Redis } from 'ioredis';
 import { isIP } from 'node:net';
 import { nameOf, type RedisAddress } from './address.js';
 import { connectionProblem, replyProblem } from './problems.js';
 
-/** A method of ioredis, whose names that end in Buffer give bytes, and its arguments. */
+/** An ioredis method name and its arguments. Methods whose names end in Buffer return bytes. */
 export type Question = readonly [method: string, ...args: (string | number | Buffer)[]];
 
-/** Where a server wants no password, one that was given does no harm. */
+/** Matches the error of a server that requires no password, in which case a supplied password is harmless. */
 const NEEDS_NO_PASSWORD = /no password is set|without any password configured/;
 
 export class RedisConnection {
-  /** host:port, for messages. */
+  /** The server's host:port, for messages. */
   readonly name: string;
   private readonly redis: Redis;
-  /** What has ended it, where that is known; its commands are told no more than that it has. */
+  /** The error that closed the connection, if known. Pending commands only learn that it closed. */
   private failure: Error | undefined;
 
   private constructor(name: string, redis: Redis) {
@@ -23,7 +23,10 @@ export class RedisConnection {
     redis.on('error', (error: Error) => (this.failure ??= error));
   }
 
-  /** Logged in, and at the database of the address. @param timeoutMs for connecting, and without any byte when some are due */
+  /**
+   * Connects, authenticates and selects the address's database.
+   * @param timeoutMs The timeout for connecting, and for silence while a reply is due.
+   */
   static async open(address: RedisAddress, timeoutMs: number): Promise<RedisConnection> {
     const { host, port, isTls, user, password, database } = address;
     const { Redis } = await import('ioredis');
@@ -51,10 +54,7 @@ export class RedisConnection {
     return connection;
   }
 
-  /**
-   * Replies in the order of the questions; an Error where the server has answered with one.
-   * Rejects when the connection ends.
-   */
+  /** Returns the replies in request order, with an Error for each error reply. Rejects if the connection closes. */
   async ask(questions: readonly Question[]): Promise<unknown[]> {
     if (questions.length === 0) return [];
     const results = (await this.redis.pipeline(questions.map((question) => [...question])).exec()) ?? [];
@@ -64,7 +64,7 @@ export class RedisConnection {
     });
   }
 
-  /** Rejects with what is wrong, in words for people, if the server answers with an error, too. */
+  /** Sends one request. An error reply also rejects, with a readable explanation. */
   async askOne(question: Question): Promise<unknown> {
     const [reply] = await this.ask([question]);
     if (reply instanceof Error) throw replyProblem(this.name, reply);

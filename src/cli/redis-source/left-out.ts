@@ -1,11 +1,13 @@
-/** What a Redis has that dcache does not take: counted, and the first of those named that somebody can do something about. */
+/**
+ * Counts the source keys that dcache cannot store, and names the first few that the operator can do something about.
+ */
 import { presentKey, presentLine } from '../../base/bytes.js';
 
-/** A list of all could be long. */
+/** The maximum number of keys named, since a full list could be long. */
 const MAX_NAMED = 20;
 const MAX_NAME_LENGTH = 60;
 
-/** As TYPE answers: its plural. */
+/** Maps the type names that TYPE returns to their plurals. */
 const PLURALS: ReadonlyMap<string, string> = new Map([
   ['hash', 'hashes'],
   ['list', 'lists'],
@@ -25,23 +27,23 @@ export class LeftOut {
   private readonly named: RefusedKey[] = [];
   private refused = 0;
 
-  /** @param reason for other types */
+  /** @param reason The reason given for skipping other types. */
   constructor(reason = 'dcache does not support them') {
     this.reason = reason;
   }
 
-  /** @param type as TYPE answers */
+  /** @param type The type name that TYPE returns. */
   addType(type: string): void {
     this.byType.set(type, (this.byType.get(type) ?? 0) + 1);
   }
 
-  /** A value that breaks a limit. */
+  /** Records a key that exceeds a limit. */
   addRefused(key: Buffer, reason: string): void {
     this.refused++;
     if (this.named.length < MAX_NAMED) this.named.push({ key, reason });
   }
 
-  /** For people; no line where nothing was left out. */
+  /** Returns a readable summary, which is empty if nothing was skipped. */
   lines(): string[] {
     const lines: string[] = [];
     if (this.byType.size > 0) lines.push(`${this.types()} skipped: ${this.reason}`);

@@ -1,17 +1,20 @@
-/** Why a Redis cannot be read, and what to do about it, in the words and with the codes of dcache. */
+/** Translates failures to read a Redis into dcache error codes, with messages that say what to do. */
 import { DcacheError, type ErrorCode } from '../../base/errors.js';
 
-/** What the user of a Redis has to be allowed. */
+/** The commands that the Redis user must be allowed to run. */
 const COMMANDS = 'SCAN, PTTL, GET, GETRANGE, STRLEN, HSCAN, DUMP and TYPE on all keys, and CLUSTER SLOTS on a cluster';
 
 interface Problem {
   readonly when: RegExp;
   readonly code: ErrorCode;
-  /** @param name host:port @param text as it came */
+  /**
+   * @param name The server's host:port.
+   * @param text The error text as received.
+   */
   readonly say: (name: string, text: string) => string;
 }
 
-/** Of the connection: by code, or text where there is none. The first that fits counts. */
+/** Connection problems, matched by error code, or by message if there is no code. The first match wins. */
 const CONNECTION_PROBLEMS: readonly Problem[] = [
   {
     when: /^Protocol error/,
@@ -54,7 +57,7 @@ const CONNECTION_PROBLEMS: readonly Problem[] = [
   },
 ];
 
-/** Of what it answers: the first word says what is the matter. */
+/** Error replies, matched by their first word. */
 const REPLY_PROBLEMS: readonly Problem[] = [
   {
     when: /^NOAUTH/,
@@ -95,7 +98,7 @@ const REPLY_PROBLEMS: readonly Problem[] = [
   { when: /^/, code: 'INVALID_ARGUMENT', say: (name, text) => `${name} rejected the read: ${text}` },
 ];
 
-/** @param error of the socket or of its client: never one that the server has answered */
+/** @param error An error of the socket or the client library, never an error reply from the server. */
 export function connectionProblem(name: string, error: Error): DcacheError {
   const code = 'code' in error && typeof error.code === 'string' ? error.code : error.message.replace(/\.$/, '');
   return problemOf(CONNECTION_PROBLEMS, name, code, error);

@@ -1,7 +1,7 @@
 /**
- * The strings and collections of one Redis server. SCAN gives names; of every value its first bytes are read, which is all of most. Only of the others the size is
- * asked, so that no more is read at a time than there is memory for. Keys that end, or become something else, between these steps are left out, as
- * SCAN may leave them out.
+ * Reads the strings and collections of one Redis server. SCAN lists the keys, and the first bytes of each value are
+ * read, which is all of most values. Only for the rest is the size requested, to bound how much is read at a time. Keys
+ * that disappear or change type between these steps are skipped, as SCAN itself may skip them.
  */
 import { LIMITS } from '../../base/limits.js';
 import { maxFieldBytes } from '../../client/hashes.js';
@@ -13,33 +13,33 @@ import type { LeftOut } from './left-out.js';
 import { replyProblem } from './problems.js';
 
 const PAGE_KEYS = 1_000;
-/** Of each value in the first place. */
+/** The number of bytes of each value that the first pass reads. */
 const FIRST_BYTES = 4 * 1024;
-/** Of larger values that are asked for at a time; one above it is read alone. */
+/** The total size of the larger values requested at a time. A value above this size is read alone. */
 const GROUP_BYTES = 4 * 1024 * 1024;
 
-/** What PTTL answers. */
+/** The special replies of PTTL. */
 const NO_END = -1;
 const NO_KEY = -2;
 
 export interface RedisString {
   readonly key: Buffer;
-  /** Empty of a collection. */
+  /** The value, which is empty for a collection. */
   readonly value: Buffer;
   readonly fields?: readonly Field[];
-  /** Which kind; left out: a hash. */
+  /** The collection type. Defaults to a hash. */
   readonly of?: Collection;
-  /** By performance.now(), which no difference between two clocks can move. Infinity: never. */
+  /** The expiry time on the performance.now() clock, which clock skew cannot affect. Infinity means no expiry. */
   readonly endsAtMs: number;
 }
 
 export interface StringGroup {
   readonly strings: readonly RedisString[];
-  /** Keys of this server that have been looked at, of any type. */
+  /** The number of this server's keys examined so far, of any type. */
   readonly looked: number;
 }
 
-/** Rejects with a DcacheError when the server refuses, or the connection ends. */
+/** Rejects with a DcacheError if the server refuses a command or the connection closes. */
 export async function* readStrings(
   connection: RedisConnection,
   leftOut: LeftOut,
@@ -89,7 +89,11 @@ async function readCollection(
   return [{ key, value: Buffer.of(), fields, ...(of !== 'hash' && { of }), endsAtMs }];
 }
 
-/** Those of the keys that are strings, and that dcache takes. @param collections takes those that are. @param ask for the value, or a part */
+/**
+ * Reads those keys that are strings and that dcache accepts.
+ * @param collections Receives the keys that are collections.
+ * @param ask Builds the request for a value or a part of it.
+ */
 async function readValues(
   connection: RedisConnection,
   keys: readonly Buffer[],
@@ -118,7 +122,7 @@ async function readValues(
   return strings;
 }
 
-/** Keys of values that may be read at a time. */
+/** Groups keys so that the values of each group can be read together. */
 async function groupsOf(
   connection: RedisConnection,
   keys: readonly Buffer[],
@@ -163,7 +167,7 @@ async function sortTypes(
   }
 }
 
-/** Why dcache does not take it. */
+/** Returns why dcache would reject the key or value, or undefined if it is acceptable. */
 function problemOf(key: Buffer, valueBytes: number): string | undefined {
   if (key.length === 0) return 'the key is empty';
   if (key.length > LIMITS.maxKeyBytes) {
@@ -173,7 +177,9 @@ function problemOf(key: Buffer, valueBytes: number): string | undefined {
   return `the value has ${valueBytes} bytes, at most ${LIMITS.maxValueBytes} are allowed`;
 }
 
-/** All that is not a hash: as it is at one moment. Undefined as for that. */
+/**
+ * Reads a point-in-time copy of any collection other than a hash. Returns undefined in the same cases as `readHash`.
+ */
 async function readDump(
   connection: RedisConnection,
   key: Buffer,
@@ -198,9 +204,11 @@ async function readDump(
 const PAGE_FIELDS = 1_000;
 
 /**
- * A hash of a Redis server, some fields at a time. One that changes meanwhile is as it was at some moment of that, field by field.
+ * Reads a hash from a Redis server, a page of fields at a time. If the hash changes meanwhile, each field has a value
+ * that it had at some point during the read.
  *
- * Undefined if it has ended, or is more than dcache takes. Rejects when the server refuses, or the connection ends.
+ * Returns undefined if the key is gone or exceeds dcache's limits. Rejects if the server refuses a command or the
+ * connection closes.
  */
 async function readHash(
   connection: RedisConnection,

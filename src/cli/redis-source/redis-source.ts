@@ -1,4 +1,7 @@
-/** A running Redis, Valkey or dcache as `kv load` reads it: all keys of one database, of all, or of a cluster, in batches. */
+/**
+ * Reads a running Redis, Valkey or dcache for `kv load`, in batches: all keys of one database, of all databases or of a
+ * cluster.
+ */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { DATABASES, keyIn, markOf } from '../../store/databases.js';
@@ -19,7 +22,10 @@ export class RedisSource {
     this.databases = databases;
   }
 
-  /** Rejects with a DcacheError that says what to do. @param timeoutMs how long it may be silent */
+  /**
+   * Connects to the source. Rejects with a DcacheError that says what to do.
+   * @param timeoutMs How long the server may be silent.
+   */
   static async open(address: RedisAddress, timeoutMs: number): Promise<RedisSource> {
     const primaries = await Primaries.open(address, timeoutMs);
     try {
@@ -30,13 +36,13 @@ export class RedisSource {
     }
   }
 
-  /** The cluster that it is a node of, if it is dcache and says so. */
+  /** Returns the cluster id if the server is a dcache node that reports one. */
   async dcacheCluster(): Promise<string | undefined> {
     const [info] = await this.primaries.known.ask([['info', 'server']]);
     return typeof info === 'string' ? /^dcache_cluster:(\S+)/m.exec(info)?.[1] : undefined;
   }
 
-  /** How many keys there are, of any type; undefined if somebody does not say. */
+  /** Returns the number of keys of any type, or undefined if a server does not report it. */
   async count(): Promise<number | undefined> {
     let sum = this.databases.reduce((others, { keys }) => others + keys, 0);
     for (const connection of this.primaries.connections) {
@@ -47,7 +53,10 @@ export class RedisSource {
     return sum;
   }
 
-  /** Their position is the number of keys that have been looked at. While one is worked on, the next is read. */
+  /**
+   * Yields batches whose position is the number of keys examined. The next batch is read while the current one is
+   * processed.
+   */
   async *batches(): AsyncGenerator<RecordBatch, void, undefined> {
     let before = 0;
     let position = 0;
@@ -73,7 +82,7 @@ export class RedisSource {
     this.primaries.close();
   }
 
-  /** Their marks take a part of the longest names. */
+  /** The database prefix counts towards the maximum key length. */
   private inDatabase(database: number, records: readonly KvRecord[]): readonly KvRecord[] {
     const most = LIMITS.maxKeyBytes - markOf(database).length;
     for (const { key } of records) {
@@ -84,13 +93,16 @@ export class RedisSource {
   }
 }
 
-/** One that is read behind the first. */
+/** A database that is read after the first one. */
 interface SourceDatabase {
   readonly number: number;
   readonly keys: number;
 }
 
-/** Those other than 0 that have keys, if all are meant. A cluster has no others, nor has somebody any who may not ask for them. */
+/**
+ * Returns the non-empty databases other than 0, if all databases were requested. There are none on a cluster, or if the
+ * user may not list them.
+ */
 async function databasesOf({ known }: Primaries, { database }: RedisAddress): Promise<readonly SourceDatabase[]> {
   if (database !== undefined) return [];
   const [info] = await known.ask([['info', 'keyspace']]);
@@ -107,7 +119,7 @@ async function databasesOf({ known }: Primaries, { database }: RedisAddress): Pr
   return found.filter(({ number }) => number > 0);
 }
 
-/** Those that live still, with the time that they have left now. */
+/** Converts the keys that have not yet expired into records with their remaining TTL. */
 function recordsOf(strings: readonly RedisString[]): readonly KvRecord[] {
   const nowMs = performance.now();
   return strings
@@ -133,14 +145,14 @@ async function* readAhead<T>(items: AsyncGenerator<T, void, undefined>): AsyncGe
   }
 }
 
-/** Some slots and the node that leads them, as CLUSTER SLOTS tells it. */
+/** A slot range and its primary, as returned by CLUSTER SLOTS. */
 type SlotRow = readonly [first: number, last: number, primary: readonly [host: string | null, port: number]];
 
-/** The servers that together hold all keys: one, or the primaries of a Redis Cluster, which knows them. */
+/** The servers that together hold all keys: a single server, or the primaries that a Redis Cluster reports. */
 class Primaries {
-  /** The server of the address, which is asked who the others are. */
+  /** The connection to the given address, which is queried for the other primaries. */
   readonly known: RedisConnection;
-  /** One to each. */
+  /** One connection to each primary. */
   readonly connections: readonly RedisConnection[];
   private readonly slots: string;
 
@@ -167,7 +179,10 @@ class Primaries {
     }
   }
 
-  /** Rejects with WRONG_NODE if slots have changed hands: keys may have gone from a node not yet read to one that was. */
+  /**
+   * Rejects with WRONG_NODE if slots have migrated, because keys may have moved from a node not yet read to one already
+   * read.
+   */
   async checkSlots(): Promise<void> {
     if (slotsOf(await askSlots(this.known)) === this.slots) return;
     throw new DcacheError(
@@ -181,7 +196,10 @@ class Primaries {
   }
 }
 
-/** What a cluster tells of its nodes may be of use to itself only. @param teller host:port */
+/**
+ * Connects to a node that the cluster named. Such an address may be reachable only from inside the cluster.
+ * @param teller The host:port of the node that named it.
+ */
 async function openNamed(place: RedisAddress, teller: string, timeoutMs: number): Promise<RedisConnection> {
   try {
     return await RedisConnection.open(place, timeoutMs);
@@ -193,7 +211,7 @@ async function openNamed(place: RedisAddress, teller: string, timeoutMs: number)
   }
 }
 
-/** None when it is no cluster. */
+/** Returns the slot ranges, or none if the server is not a cluster. */
 async function askSlots(known: RedisConnection): Promise<readonly SlotRow[]> {
   const [reply] = await known.ask([['cluster', 'SLOTS']]);
   if (!(reply instanceof Error)) return reply as SlotRow[];
@@ -202,13 +220,13 @@ async function askSlots(known: RedisConnection): Promise<readonly SlotRow[]> {
   throw replyProblem(known.name, reply);
 }
 
-/** HELLO is allowed to everybody. */
+/** Detects cluster mode with HELLO, which every user may run. */
 async function isCluster(known: RedisConnection): Promise<boolean> {
   const [hello] = await known.ask([['call', 'HELLO']]);
   return Array.isArray(hello) && hello[hello.indexOf('mode') + 1] === 'cluster';
 }
 
-/** Replicas may come and go. */
+/** Serialises the slot assignment for comparison, ignoring replicas, which may come and go. */
 function slotsOf(rows: readonly SlotRow[]): string {
   return JSON.stringify(rows.map(([first, last, [host, port]]) => [first, last, host, port]).sort());
 }

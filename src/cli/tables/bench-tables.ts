@@ -1,4 +1,4 @@
-/** What a benchmark has shown, for people. */
+/** Formats the results of a benchmark run for display. */
 import type { MemoryFigures, NodeSeries, OperationFigures, RunReport } from '../../bench/report/run-report.js';
 import { median } from '../../bench/measure/statistics.js';
 import { narrowTable, type Cell } from './tables.js';
@@ -21,7 +21,7 @@ function headline({ workload, load, target, durationMs }: RunReport): string {
   return `${workload.name} (${workload.distribution}, ${workload.keys} keys, values of ${workload.valueBytes} bytes) for ${durationMs / 1000} s, ${how}, on ${target.mode}${code}, ${target.nodes} nodes`;
 }
 
-/** Two tables, so that each fits into 80 columns. */
+/** Uses two tables, so that each fits in 80 columns. */
 function operationsTables({ byOperation, total }: RunReport): string {
   const kinds = Object.entries(byOperation);
   const rows: [string, OperationFigures][] = kinds.length > 1 ? [...kinds, ['all', total]] : kinds;
@@ -42,7 +42,7 @@ function operationsTables({ byOperation, total }: RunReport): string {
   ].join('\n\n');
 }
 
-/** "0", or "12 (OUTCOME_UNKNOWN 12)" */
+/** Formats failure counts, for example "0" or "12 (OUTCOME_UNKNOWN 12)". */
 function failuresOf(failed: Readonly<Record<string, number>>): string {
   const codes = Object.entries(failed);
   const count = codes.reduce((sum, [, of]) => sum + of, 0);

@@ -1,4 +1,4 @@
-/** A comparison for people: figures with their spread, and ratios where the rounds allow them. */
+/** Formats a comparison for display: figures with their spread, and ratios where the rounds support them. */
 import { spreadOf } from '../../bench/measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from '../../bench/report/compare-report.js';
 import { RATIO_COLUMNS, ratioRows, RESIDENT_COLUMNS, residentRows } from '../../bench/report/ratios.js';
@@ -17,7 +17,7 @@ function headline({ workload, clients, systems, roundMs, warmUpMs }: CompareRepo
   );
 }
 
-/** Several tables, so that each fits into 80 columns. */
+/** Uses several tables, so that each fits in 80 columns. */
 function figuresTables({ systems }: CompareReport): string {
   const rows = (cells: (system: ComparedSystem) => readonly Cell[]): Cell[][] =>
     systems.map((system) => [system.name, ...cells(system)]);
@@ -51,7 +51,7 @@ function spread(rounds: readonly ComparedRound[], of: (round: ComparedRound) => 
   return `${median.toFixed(digits)} [${least.toFixed(digits)}, ${most.toFixed(digits)}]`;
 }
 
-/** Of the first system to each other one. */
+/** Formats the ratios of the first system to each of the others. */
 function ratiosTable(report: CompareReport): string {
   const [first] = report.systems;
   return first === undefined ? '' : narrowTable([`${first.name} :`, ...RATIO_COLUMNS], ratioRows(report));

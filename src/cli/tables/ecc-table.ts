@@ -1,4 +1,4 @@
-/** The nodes of a cluster of ecc mode as a table: with their leases, groups and bytes. */
+/** Formats the nodes of an ecc-mode cluster as a table, with their leases, groups and bytes. */
 import { ECC_BYTES } from '../../actors/data/data-plane.js';
 import { presentBytes, presentTime } from '../../base/amounts.js';
 import type { MapReport } from '../../cluster/map/map-report.js';
@@ -20,10 +20,14 @@ const COLUMNS = [
   'uptime',
 ];
 
-/** What is shown where there is little room, the most important first. */
+/** The columns shown on a narrow terminal, most important first. */
 const FIRST = ['node', 'role', 'in sync', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client', 'lease'];
 
-/** A row a node, and the sums below. `in sync`: in how many of the groups that it has a place in. @param room characters that a line may have */
+/**
+ * Formats one row per node, followed by the totals. `in sync` counts the groups in which the node is in sync, out of
+ * those in which it has a shard position.
+ * @param room The maximum line width in characters.
+ */
 export function eccTable(nodes: readonly NodeReport[], map: MapReport, room: number): string {
   return fittingTable(COLUMNS, [...nodes.map((node) => row(node, map)), total(nodes)], FIRST, room);
 }
@@ -52,7 +56,10 @@ function total(nodes: readonly NodeReport[]): Cell[] {
   ];
 }
 
-/** "4 of 5". A node that has been started anew is not the process life that the map may still hold for in sync. */
+/**
+ * Formats the in-sync count, for example "4 of 5". A restarted node is a different incarnation from the one that the
+ * map may still list as in sync.
+ */
 function inSync({ nodeId, ecc }: NodeReport, { groups }: MapReport): string {
   const places = groups.flatMap(({ positions }) => positions.filter(({ holder }) => holder === nodeId));
   if (places.length === 0) return '-';

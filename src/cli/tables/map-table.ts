@@ -1,4 +1,4 @@
-/** The cluster map for people: a row a group, a column a position. */
+/** Formats the cluster map for display, with one row per group and one column per position. */
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import type { PositionReport } from '../../cluster/map/map-report.js';
 import { plainTable } from './tables.js';
@@ -27,7 +27,7 @@ export function mapTable({ map, nodes }: ClusterReport): string {
 
 const STATES: Readonly<Record<string, string>> = { 'in-sync': '', joining: ' refills', out: ' is out of sync' };
 
-/** "n2", "n2 down, n3 leads" */
+/** Formats one position, for example "n2" or "n2 down, n3 leads". */
 function cell({ role, holder, state, primary }: PositionReport, down: ReadonlySet<string>): string {
   const held = `${holder}${down.has(holder) ? ' down' : (STATES[state] ?? '')}`;
   if (role !== 'data' || primary === holder) return held;

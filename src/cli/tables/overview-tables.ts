@@ -1,4 +1,4 @@
-/** A cluster at a glance for terminals: what the page of a node shows, as far as there is room. */
+/** Formats a cluster overview for terminals. It shows as much of a node's web dashboard as fits. */
 import { presentBytes, presentTime } from '../../base/amounts.js';
 import { legible } from '../../base/legible.js';
 import { presentResident } from '../../reports/resident.js';
@@ -6,7 +6,7 @@ import type { NodeOverview, Overview } from '../../reports/status/overview.js';
 import type { Word } from '../../reports/status/words.js';
 import { fittingTable, type Cell } from './tables.js';
 
-/** Of WORDS, which says what they mean. */
+/** The column names, which are keys of WORDS, where they are explained. */
 export const COLUMNS: readonly Word[] = [
   'node',
   'role',
@@ -21,14 +21,17 @@ export const COLUMNS: readonly Word[] = [
   'resident',
   'uptime',
 ];
-/** What is shown where there is little room, the most important first. */
+/** The columns shown on a narrow terminal, most important first. */
 const FIRST: readonly Word[] = ['node', 'role', 'reads/s', 'writes/s', 'p99', 'memory', 'resident', 'loop lag', 'hits'];
-/** Lines that are not rows of the lists: sentences, headings, the table of nodes without its nodes. */
+/** The number of lines other than list rows: sentences, headings, and the node table without its node rows. */
 const OTHER_LINES = 11;
 const LEAST_ROWS = 3;
 const LONGEST_KEY = 40;
 
-/** @param room characters that a line may have. @param lines that there is room for */
+/**
+ * @param room The maximum line width in characters.
+ * @param lines The number of lines available.
+ */
 export function overviewTables(overview: Overview, room: number, lines: number): string {
   const { nodes, findings, recovery, busiest, slow, largest, now, summary } = overview;
   const told = findings.flatMap(({ severity, text, toDo }) => [

@@ -1,13 +1,13 @@
-/** What a scrub of a cluster has found, for people: a table of nodes and one sentence. */
+/** Formats the results of a cluster scrub for display: a table of nodes and a one-sentence summary. */
 import type { ScrubProgress } from '../../actors/data/data-plane.js';
 import { plainTable, type Cell } from './tables.js';
 import { presentBytes } from '../../base/amounts.js';
 
 export interface ScrubbedNode {
   readonly nodeId: string;
-  /** Undefined: it was not scrubbed, or not to the end. */
+  /** Undefined if the node was not scrubbed, or its scrub did not finish. */
   readonly progress?: ScrubProgress;
-  /** Why not all that it should hold was checked. */
+  /** The reason why some of the node's data was not checked. */
   readonly problem?: string;
 }
 
@@ -30,7 +30,7 @@ export function totalOf(parts: readonly ScrubProgress[]): ScrubProgress {
   };
 }
 
-/** @param isWhole every node was scrubbed and every shard could be checked. */
+/** @param isWhole Whether every node was scrubbed and every shard could be checked. */
 export function verdictOf({ shards, mended, unmended }: ScrubProgress, isWhole: boolean): string {
   const rest = isWhole ? '' : '; not everything could be checked: scrub again when all nodes are up and in sync';
   if (unmended > 0) {

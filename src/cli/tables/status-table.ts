@@ -1,4 +1,4 @@
-/** The state of a cluster for people: a table of nodes and one sentence. */
+/** Formats the state of a cluster for display: a table of nodes and a one-sentence summary. */
 import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { presentBytes, presentTime } from '../../base/amounts.js';
 import {
@@ -33,10 +33,10 @@ const COLUMNS = [
   'uptime',
 ];
 
-/** What is shown where there is little room, the most important first. */
+/** The columns shown on a narrow terminal, most important first. */
 const FIRST = ['node', 'role', 'keys', 'bytes', 'resident', 'uptime', 'pid', 'client'];
 
-/** @param room characters that a line may have */
+/** @param room The maximum line width in characters. */
 export function statusTable(report: ClusterReport, room = Infinity): string {
   const { nodes, map } = report;
   const table = map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, room) : eccTable(nodes, map, room);

@@ -1,16 +1,16 @@
-/** Tables as people read them. */
+/** Formats text tables for display. */
 import Table from 'cli-table3';
 
 export type Cell = string | number;
 
-/** Columns without lines between them. */
+/** Formats a table without lines between the columns. */
 export function plainTable(head: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const table = new Table({ head: [...head], style: { head: [], border: [], compact: true }, chars: PLAIN });
   for (const row of rows) table.push([...row]);
   return table.toString();
 }
 
-/** The same with less room between columns, for tables that would be wider than 80 columns. */
+/** Formats a table like `plainTable` with less padding, for tables that would exceed 80 columns. */
 export function narrowTable(head: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const style = { head: [], border: [], compact: true, 'padding-left': 0, 'padding-right': 0 };
   const table = new Table({ head: [...head], style, chars: PLAIN });
@@ -19,8 +19,8 @@ export function narrowTable(head: readonly string[], rows: readonly (readonly Ce
 }
 
 /**
- * The same without the columns that matter least, as long as it would be wider than `room`.
- * @param first names of columns, the most important first; the others go before them
+ * Formats a table like `plainTable`, dropping the least important columns until it fits in `room` characters.
+ * @param first Column names, most important first. Unlisted columns are dropped before these.
  */
 export function fittingTable(
   head: readonly string[],

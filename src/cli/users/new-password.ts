@@ -1,4 +1,7 @@
-/** The new password of a user: from a file, or typed by a person. Never an argument, which other people of the machine and the shell's history see. */
+/**
+ * Reads a user's new password from a file or the terminal. It is never taken as an argument, which other users of the
+ * machine and the shell history would see.
+ */
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
@@ -6,8 +9,8 @@ import { DcacheError, reasonOf } from '../../base/errors.js';
 import { readValue } from '../flags/read-value.js';
 
 /**
- * The text of the file without the line end behind it, which editors and `echo` write.
- * @param file - for stdin. Rejects with INVALID_ARGUMENT
+ * Returns the file's text without the trailing newline that editors and `echo` add. Rejects with INVALID_ARGUMENT.
+ * @param file A path, or - for stdin.
  */
 export async function passwordOfFile(file: string): Promise<string> {
   const text = asText(file === '-' ? await readValue(undefined, '-') : await readOrThrow(file)).replace(/\r?\n$/, '');
@@ -36,7 +39,7 @@ function refused(why: string): DcacheError {
   return new DcacheError('INVALID_ARGUMENT', `--new-password-file ${why}`);
 }
 
-/** Asks on stderr, twice, and shows nothing of what is typed. Rejects with INVALID_ARGUMENT, also where there is no terminal. */
+/** Prompts twice on stderr, without echo. Rejects with INVALID_ARGUMENT, also if there is no terminal. */
 export async function typedPassword(name: string): Promise<string> {
   if (!process.stdin.isTTY || !process.stderr.isTTY) {
     throw new DcacheError(

@@ -1,11 +1,17 @@
-/** What a change of a user will lead to, so that a person is told, or refused in the cluster's words, before he has typed a password for it. */
+/**
+ * Previews a change to a user, so that the operator sees its effect, or the cluster's own error, before typing a
+ * password.
+ */
 import { applyUserCommand, planUserChange, type PasswordHash, type UserChange } from '../../cluster/users/users.js';
 import { reportUser, type UserReport, type UserSetting } from '../../service/cluster-admin.js';
 
-/** Stands for any. */
+/** A placeholder for any password hash. */
 const SOME_HASH: PasswordHash = { salt: new Uint8Array(0), cost: 0, hash: new Uint8Array(0) };
 
-/** @param password how it changes; the text may not be there yet. Throws INVALID_ARGUMENT */
+/**
+ * Returns the users after the change. Throws INVALID_ARGUMENT.
+ * @param password How the password changes. Its text may not be known yet.
+ */
 export function previewUserChange(
   users: readonly UserReport[],
   setting: Omit<UserSetting, 'password'>,

@@ -1,4 +1,4 @@
-/** Users in words and tables. Pure. */
+/** Formats users as sentences and tables. Pure. */
 import { presentLine } from '../../base/bytes.js';
 import { DEFAULT_USER, type Role } from '../../cluster/users/users.js';
 import type { UserReport } from '../../service/cluster-admin.js';
@@ -13,12 +13,15 @@ const MAY: Readonly<Record<Role, string>> = {
 export const NO_USERS_YET =
   'There are no users: authentication is disabled. `dcache user set NAME --role admin` adds the first.';
 
-/** The keys as `--prefix` takes them. */
+/** Returns the key prefixes in the form that `--prefix` accepts. */
 export function typedPrefixes({ prefixes }: Pick<UserReport, 'prefixes'>): string[] {
   return prefixes.map(presentLine);
 }
 
-/** As `--channel` takes them; undefined: they go by his keys. */
+/**
+ * Returns the channel patterns in the form that `--channel` accepts, or undefined if the user's key prefixes determine
+ * the channels.
+ */
 export function typedChannels({ channels }: Pick<UserReport, 'channels'>): string[] | undefined {
   return channels?.map(presentLine);
 }
@@ -46,7 +49,7 @@ export function describePermissions(user: UserReport): string {
   return `${user.name} may ${MAY[user.role]} ${keys}${channels === undefined ? '' : `, and channels like ${channels}`}`;
 }
 
-/** What changes for those who say nothing of themselves; undefined: nothing. */
+/** Describes what changes for unauthenticated clients, or returns undefined if nothing does. */
 export function anonymousAccessNote(before: readonly UserReport[], after: readonly UserReport[]): string | undefined {
   const isOpen = (users: readonly UserReport[]): boolean =>
     users.length === 0 || users.some(({ name, needsNoPassword }) => name === DEFAULT_USER && needsNoPassword);

@@ -1,51 +1,57 @@
 /**
- * The values that a program keeps near, within a size. What goes to make room is chosen by SIEVE (Zhang et al., NSDI 2024): a hand goes round
- * from old to new, and takes the first that was not read since it last came by. So a hit only sets a mark.
+ * Stores the near cache's values within a size limit. Eviction uses SIEVE (Zhang et al., NSDI 2024): a hand moves from
+ * old to new entries and evicts the first one not read since its last pass. A hit therefore only sets a flag.
  */
 import { randomInt } from 'node:crypto';
 
-/** What one node has promised of one partition. */
+/** A lease that one node has granted for one partition. */
 export interface Lease {
-  /** On the program's clock; its copies are of no use from then on, until it is renewed. */
+  /** The expiry on the client's clock. From then on the lease's copies are unusable until it is renewed. */
   untilMs: number;
   readonly byTag: Map<number, Copy>;
-  /** Tags that were dropped, of which the node has not been told. */
+  /** Dropped tags that have not yet been reported to the node. */
   forgotten: Set<number>;
-  /** Those of which it is being told: what it promises of them until then, it forgets as well. */
+  /**
+   * Dropped tags whose report is in flight. The node will also forget any promise for them that it makes before the
+   * report arrives.
+   */
   forgetting: Set<number>;
 }
 
 export interface Copy {
   readonly name: string;
-  /** The bytes in Latin-1, so that nobody can change them; null: the key does not exist. */
+  /** The bytes as a Latin-1 string, which makes them immutable, or null if the key does not exist. */
   readonly text: string | null;
-  /** Then the text is also what the bytes are in UTF-8. */
+  /** Whether the bytes are ASCII, in which case `text` is also their UTF-8 decoding. */
   readonly isAscii: boolean;
   readonly version: number;
-  /** Of its time to live, on the program's clock; undefined: it has none. */
+  /** The key's expiry on the client's clock, or undefined if it has no TTL. */
   readonly endMs: number | undefined;
   readonly lease: Lease;
   readonly tag: number;
   readonly hash: number;
   isRead: boolean;
   nextInBucket: Copy | undefined;
-  /** In the order in which they came. */
+  /** The links of the list in insertion order. */
   older: Copy | undefined;
   newer: Copy | undefined;
 }
 
-/** What a copy is made of. */
+/** The fields from which a copy is created. */
 export type CopyFacts = Pick<Copy, 'name' | 'text' | 'isAscii' | 'version' | 'endMs' | 'lease' | 'tag'>;
 
-/** The object, the heads of its strings, and its places in two tables that are half empty. */
+/** The overhead of a copy: the object, its string headers and its slots in two half-empty tables. */
 const COPY_BYTES = 240;
-/** A power of two. */
+/** The initial number of buckets, a power of two. */
 const FIRST_BUCKETS = 64;
-/** So that nobody can choose names that share a bucket. */
+/** A random seed, so that an attacker cannot choose keys that collide. */
 const SEED = randomInt(2 ** 31);
 
 export class Copies {
-  /** By the hashes of names. No Map: among 100,000 keys most of a hit is waiting for memory, and a Map reads twice as many places. */
+  /**
+   * A hash table of the copies by name. It is not a Map: with 100,000 keys a hit is dominated by memory latency, and a
+   * Map reads twice as many locations.
+   */
   private buckets = new Array<Copy | undefined>(FIRST_BUCKETS).fill(undefined);
   private readonly maxBytes: number;
   private oldest: Copy | undefined;
@@ -66,7 +72,7 @@ export class Copies {
     return this.heldBytes;
   }
 
-  /** Undefined unless it may be believed at `nowMs`. */
+  /** Returns the copy if it is valid at `nowMs`, and otherwise undefined. */
   find(name: string, nowMs: number): Copy | undefined {
     const copy = this.named(name, hashOf(name));
     if (copy === undefined || copy.lease.untilMs <= nowMs || (copy.endMs ?? Infinity) <= nowMs) return undefined;
@@ -106,7 +112,7 @@ export class Copies {
     this.heldBytes += bytesOf(copy);
   }
 
-  /** @param copy one that is held */
+  /** @param copy A copy that is currently stored. */
   remove(copy: Copy | undefined): void {
     if (copy === undefined) return;
     const { older, newer, nextInBucket } = copy;
@@ -159,7 +165,7 @@ export class Copies {
   }
 }
 
-/** A small integer, which takes no memory of its own. */
+/** Hashes a name to a small integer, which needs no heap allocation. */
 function hashOf(name: string): number {
   let hash = SEED;
   for (let i = 0; i < name.length; i++) {

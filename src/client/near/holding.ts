@@ -1,6 +1,7 @@
 /**
- * What a near cache holds of one node, over one link (docs/internals/replication.md, I30). It has no socket and no timer, so that the simulator runs it too.
- * A promise counts from when it was asked for: however long the answer takes, it ends here before it does at the node.
+ * Tracks what a near cache holds from one node over one link (docs/internals/replication.md, I30). It has no socket or
+ * timer, so the simulator can run it too. A promise counts from when it was requested, so it expires here before it
+ * does at the node, however long the reply takes.
  */
 import { isAscii } from 'node:buffer';
 import { assertNever } from '../../base/assert.js';
@@ -8,12 +9,15 @@ import type { Found, HeldKey, Promised, ReadAnswer, Term, ToHolder, ToNode } fro
 import { ALL_KEYS, type InvalidatedKeys } from '../../store/watch/invalidations.js';
 import type { Copies, Lease } from './copies.js';
 
-/** Undefined: the read has to go the usual way. Bytes are borrowed for the call. */
+/**
+ * Receives the result of a read, or undefined if the read must take the normal path. The bytes are borrowed for the
+ * call.
+ */
 export type OnFound = (found: Found | undefined) => void;
 
 interface Asked {
   readonly atMs: number;
-  /** Of the key; undefined: it is a renewal. */
+  /** The name of the key, or undefined for a renewal. */
   readonly name: string | undefined;
   onFound: OnFound | undefined;
   next: Asked | undefined;
@@ -23,12 +27,12 @@ export class Holding {
   private readonly copies: Copies;
   private readonly send: (message: ToNode) => void;
   private readonly nowMs: () => number;
-  /** By partition. */
+  /** The leases by partition. */
   private readonly leases = new Map<number, Lease>();
-  /** Questions without an answer, as a list from the oldest on. */
+  /** The head of a linked list of unanswered requests, oldest first. */
   private first: Asked | undefined;
   private last: Asked | undefined;
-  /** Reads that the node has put off, by their numbers: the oldest first. */
+  /** The reads that the node has deferred, by request number, oldest first. */
   private readonly putOff = new Map<number, Asked>();
   private putOffCount = 0;
   private isRenewing = false;
@@ -39,17 +43,20 @@ export class Holding {
     this.nowMs = nowMs;
   }
 
-  /** Since when the node owes an answer; Infinity: it does not. */
+  /** When the oldest unanswered request was sent, or Infinity if there is none. */
   get owesSinceMs(): number {
     return this.first?.atMs ?? Infinity;
   }
 
-  /** @param name by which its copy is found */
+  /** @param name The name under which the copy is stored. */
   read(name: string, key: Uint8Array, onFound: OnFound): void {
     this.ask({ type: 'read', key }, name, onFound);
   }
 
-  /** False while the last one is under way. @param hits for the node's metrics */
+  /**
+   * Sends a renewal. Returns false if the previous one is still in flight.
+   * @param hits The number of hits, for the node's metrics.
+   */
   renew(hits: number): boolean {
     if (this.isRenewing) return false;
     this.isRenewing = true;
@@ -92,7 +99,10 @@ export class Holding {
     }
   }
 
-  /** Those who have waited for a read since before that go the usual way, and all that wait behind them. */
+  /**
+   * Redirects reads that have waited since before `beforeMs` to the normal path, along with all reads queued behind
+   * them.
+   */
   giveUp(beforeMs = Infinity): void {
     const owed = [...this.putOff.values()].filter(({ atMs }) => atMs < beforeMs);
     if (this.owesSinceMs < beforeMs) for (let asked = this.first; asked; asked = asked.next) owed.push(asked);
@@ -103,7 +113,7 @@ export class Holding {
     }
   }
 
-  /** The link is over, or about to be: nothing is asked any more. */
+  /** Called when the link has closed or is about to. No further requests are sent. */
   close(): void {
     for (const partition of this.leases.keys()) this.drop(partition, ALL_KEYS);
     this.giveUp();

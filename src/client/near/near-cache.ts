@@ -1,6 +1,6 @@
 /**
- * The near cache of a client: its copies, a link to each node that leads some of them, and the renewals. Whatever cannot be had here at once is
- * left to the usual way of a request, with its tries and errors: so nothing here fails.
+ * Implements a client's near cache: its copies, a link to the primary of each, and lease renewal. Anything not
+ * immediately available here falls back to the normal request path, with its retries and errors, so nothing here fails.
  */
 import { isUtf8 } from 'node:buffer';
 import { NearLink } from '../../links/near/near-link.js';
@@ -12,12 +12,12 @@ import type { Key } from '../options.js';
 import { Copies, type Copy } from './copies.js';
 import { Holding, type OnFound } from './holding.js';
 
-/** Since the client was made, but for what it holds now. */
+/** Counters since the client was created, and the near cache's current size. */
 export interface NearStatistics {
-  /** Reads that needed no request. */
+  /** The number of reads that needed no request. */
   readonly hits: number;
   readonly misses: number;
-  /** How often a node has taken something back, for which a writer may have waited. */
+  /** The number of invalidations from nodes, for each of which a writer may have waited. */
   readonly recalls: number;
   readonly keys: number;
   readonly bytes: number;
@@ -26,22 +26,22 @@ export interface NearStatistics {
 export interface NearCacheDeps {
   readonly maxBytes: number;
   readonly dialer: Dialer;
-  /** Undefined in raft mode, and while it is not known. */
+  /** Returns the address of a key's primary, or undefined in raft mode or while it is unknown. */
   readonly primaryOf: (key: Uint8Array) => string | undefined;
   readonly clusterId: () => string;
 }
 
 const RENEW_MS = PROMISE_MS / 3;
-/** A program that has not read for so long renews nothing, and keeps no writer waiting. */
+/** A client that has not read for this long stops renewing, so that it does not delay writers. */
 const IDLE_MS = 2_000;
-/** A node that owes an answer for so long is asked the usual way. That is found with the next renewal. */
+/** Once a node's reply is overdue by this long, reads take the normal path. The next renewal detects this. */
 const PATIENCE_MS = 200;
 export const LONGEST_NEAR_MS = PATIENCE_MS + RENEW_MS;
-/** Before another link is made to a node whose link has ended, or that has taken none. */
+/** The backoff before reconnecting to a node whose link closed or that refused the link. */
 const PAUSE_MS = { ended: 500, refused: 5_000 };
-/** Of answers without a turn of the event loop, in which recalls are heard. */
+/** How long hits may be served without yielding to the event loop, which delivers invalidations. */
 const TURN_MS = 1;
-/** Among the names that are being written. No key is empty. */
+/** Stands for all keys among the names being written. No real key is empty. */
 const EVERY_NAME = '';
 
 interface Linked {
@@ -52,9 +52,12 @@ interface Linked {
 export class NearCache {
   private readonly deps: NearCacheDeps;
   private readonly copies: Copies;
-  /** By address; a number: when the next link may be made. */
+  /** The links by address. A number is the earliest time at which the next link may be opened. */
   private readonly nodes = new Map<string, Linked | number>();
-  /** How many writes of this client are under way, by name. Reads follow them on their way, as they do without a near cache. */
+  /**
+   * The number of this client's writes in flight, by key name. Reads of those keys follow the same route, as they do
+   * without a near cache.
+   */
   private readonly writing = new Map<string, number>();
   private readonly counts = { hits: 0, misses: 0, recalls: 0 };
   private reportedHits = 0;
@@ -71,7 +74,10 @@ export class NearCache {
     return { ...this.counts, keys: this.copies.count, bytes: this.copies.bytes };
   }
 
-  /** What the key has at this moment, if that is known here. The clock is read each time: the process may have been stopped since the last. */
+  /**
+   * Returns the key's current value if a valid copy exists. The clock is read on every call, because the process may
+   * have been suspended since the last one.
+   */
   find(key: Key): Copy | undefined {
     const copy = this.findAgain(nameOf(key));
     if (copy === undefined) this.counts.misses++;
@@ -79,13 +85,16 @@ export class NearCache {
     return copy;
   }
 
-  /** The same for a read that has been counted. */
+  /** Works like `find`, for a read that has already been counted. */
   findAgain(name: string): Copy | undefined {
     this.readAtMs = nowMs();
     return this.isWritten(name) ? undefined : this.copies.find(name, this.readAtMs);
   }
 
-  /** What the answer waits for after a hit, if anything. A loop of reads that are all near would else never let a socket be read. */
+  /**
+   * Returns a promise that a hit must await, if it is time to yield. Otherwise a loop of hits would never let the event
+   * loop read a socket.
+   */
   yieldIfDue(): Promise<void> | undefined {
     this.turn ??= {
       sinceMs: this.readAtMs,
@@ -100,8 +109,10 @@ export class NearCache {
   }
 
   /**
-   * Asks the primary for a value to keep. False: it is not asked. Else `onFound` is called once, within LONGEST_NEAR_MS.
-   * @param name of the bytes: the program's own string may be a slice that keeps a large one alive
+   * Requests a value to cache from the primary. Returns false if no request was sent. Otherwise `onFound` is called
+   * once, within LONGEST_NEAR_MS.
+   * @param name The name derived from the key's bytes, because the application's own string may be a slice that keeps a
+   *   large string alive.
    */
   fetch(name: string, key: Uint8Array, onFound: OnFound): boolean {
     const address = this.deps.primaryOf(key);
@@ -113,7 +124,7 @@ export class NearCache {
     return true;
   }
 
-  /** Returns what is to be called when the request is over. */
+  /** Tracks a write, and returns the function to call when it completes. */
   onRequest(request: KvRequest): (() => void) | undefined {
     if (!isWrite(request)) return undefined;
     const parts = request.type === 'transaction' ? request.requests : [request];
@@ -134,7 +145,7 @@ export class NearCache {
     return [...this.nodes.values()].filter((node) => typeof node === 'object');
   }
 
-  /** Whether a write of this client is under way that may concern it. */
+  /** Returns whether this client has a write in flight that may affect the key. */
   isWritten(name: string): boolean {
     return this.writing.size > 0 && (this.writing.has(name) || this.writing.has(EVERY_NAME));
   }
@@ -177,7 +188,10 @@ export class NearCache {
   }
 }
 
-/** The same for a text and its bytes. Bytes that are no text begin with half a surrogate pair, as no key may. */
+/**
+ * Returns a key's name, which is the same for a string and its bytes. Names of non-UTF-8 keys begin with a lone
+ * surrogate, which no string key may contain.
+ */
 export function nameOf(key: Key): string {
   if (typeof key === 'string') return key;
   // From JavaScript anything may come: it is not found, and refused with its request.

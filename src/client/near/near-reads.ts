@@ -1,4 +1,7 @@
-/** The reads of a client that has a near cache: from a copy, else from the primary with a promise, else as any request. */
+/**
+ * Implements the reads of a client with a near cache: from a local copy, else from the primary with a promise, else as
+ * a normal request.
+ */
 import { onAbort } from '../../system/abort-listeners.js';
 import { clearTimeout, nowMs, setTimeout } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
@@ -9,16 +12,19 @@ import type { Requester } from '../requester.js';
 import type { Copy } from './copies.js';
 import { LONGEST_NEAR_MS, nameOf, NearCache } from './near-cache.js';
 
-/** Makes an answer of what a key has. @param value undefined: it does not exist */
+/**
+ * Builds a read's result from a key's value and version.
+ * @param value Undefined if the key does not exist.
+ */
 export type Shape<V, Answer> = (value: V | undefined, version: number) => Answer;
 
 export interface NearReadsDeps<V> {
   readonly requester: Requester;
   readonly maxBytes: number;
   readonly dialer: Dialer;
-  /** The bytes are handed over. */
+  /** Decodes a value. The bytes are handed over. */
   readonly decode: (bytes: Uint8Array) => V;
-  /** Where values are strings, which nobody can change: they need not be made anew for each reader. */
+  /** Set if values are strings, which are immutable and so need not be decoded again for each reader. */
   readonly ofText: ((text: string) => V) | undefined;
 }
 
@@ -27,7 +33,10 @@ type Follower = (found: Found | Promise<Found>) => void;
 export class NearReads<V> {
   readonly cache: NearCache;
   private readonly deps: NearReadsDeps<V>;
-  /** By the names of keys that are being fetched: reads that wait for that. When a hot key has changed, all miss it at once. */
+  /**
+   * The reads waiting for a fetch in flight, by key name. When a hot key changes, all its readers miss at the same
+   * time.
+   */
   private readonly followers = new Map<string, Follower[]>();
 
   constructor(deps: NearReadsDeps<V>) {
@@ -43,8 +52,9 @@ export class NearReads<V> {
   }
 
   /**
-   * Throws, and rejects, as a get does.
-   * @param isOptional the caller asks the usual way himself: what cannot be had near counts as missing
+   * Reads a key. Throws and rejects like a get.
+   * @param isOptional Whether the caller falls back to the normal path itself, in which case a key unavailable through
+   *   the near cache counts as missing.
    */
   read<Answer>(
     key: Key,
@@ -116,7 +126,10 @@ export class NearReads<V> {
     return followers;
   }
 
-  /** What was fetched may be older than they are. A copy is not while it may be believed, nor is the answer to a request that leaves now. */
+  /**
+   * The fetched value may predate the waiting reads, so they are answered from a valid copy or by a new request,
+   * neither of which can be stale.
+   */
   private answer(followers: readonly Follower[], name: string, ask: () => Promise<Found>): void {
     const copy = this.cache.findAgain(name);
     if (copy === undefined) {
@@ -134,12 +147,14 @@ function ownOf({ value, version }: Found): Found {
   return { value: value && Buffer.from(value), version };
 }
 
-/** Apart, so that a hit makes no function. */
+/** This is a separate function so that a hit allocates no closure. */
 function after<Answer>(turn: Promise<void>, answer: Answer): Promise<Answer> {
   return turn.then(() => answer);
 }
 
-/** Options are refused, and a read is given up, whether its key is near or not. */
+/**
+ * Validates the options and checks for cancellation, so that a read behaves the same whether or not its key is cached.
+ */
 function isWanted(options: CallOptions): boolean {
   checkCallOptions('get', options);
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);

@@ -1,8 +1,10 @@
 /**
- * The dictionaries that values are packed with (compression/value-packer.ts). Replicated like the list of nodes: they change only by entries of the
- * Raft log, so they are equal on all nodes at equal index.
+ * This module holds the dictionaries that values are compressed with (compression/value-packer.ts). They are replicated
+ * like the member list: they change only through Raft log entries, so all nodes have the same dictionaries at the same
+ * index.
  *
- * Values are packed with the newest, and read with any. Each has a number that no other ever gets. See docs/internals/replication.md, I20 to I22.
+ * Values are compressed with the newest dictionary and can be read with any. A dictionary's number is never reused. See
+ * docs/internals/replication.md, I20 to I22.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { ClusterMap, GroupMember } from '../map/cluster-map.js';
@@ -10,27 +12,30 @@ import { lives, type Observations } from '../map/observations.js';
 
 export interface Dictionary {
   readonly number: number;
-  /** What values have in common: for nobody's eyes. Not to be logged, told or shown. */
+  /** The content that values have in common. It is confidential and must not be logged, returned or displayed. */
   readonly bytes: Uint8Array;
 }
 
 export interface Dictionaries {
-  /** Ascending. */
+  /** The dictionaries in ascending order of number. */
   readonly list: readonly Dictionary[];
-  /** Of the one to pack with; 0: values stay as they are. */
+  /** The number of the dictionary to compress with, or 0 if values are not compressed. */
   readonly open: number;
-  /** Larger than every number that was ever given. */
+  /** The next dictionary number, which is larger than every number ever assigned. */
   readonly next: number;
 }
 
 export const NO_DICTIONARIES: Dictionaries = { list: [], open: 0, next: 1 };
 
 export type DictionaryCommand =
-  /** Values are packed with it from now on, and with no other. Without effect if there are too many, or `number` is not the next. */
+  /**
+   * Makes this the only dictionary that values are compressed with from now on. It has no effect if there are too many
+   * dictionaries or `number` is not the next number.
+   */
   | { readonly type: 'open-dictionary'; readonly number: number; readonly bytes: Uint8Array }
-  /** Values are not packed any more. */
+  /** Values are no longer compressed with this dictionary. */
   | { readonly type: 'close-dictionary'; readonly number: number }
-  /** Nothing is packed with it any more. Without effect if values still may be. */
+  /** No value is compressed with the dictionary any more. Has no effect if the dictionary is still open. */
   | { readonly type: 'drop-dictionary'; readonly number: number };
 
 export function applyDictionaryCommand(dictionaries: Dictionaries, command: DictionaryCommand): Dictionaries {
@@ -48,16 +53,20 @@ export function applyDictionaryCommand(dictionaries: Dictionaries, command: Dict
   }
 }
 
-/** Those that nothing is packed with any more, and that go when no value needs them. */
+/**
+ * Returns the numbers of the dictionaries that are no longer used for compression. They are dropped when no value needs
+ * them.
+ */
 export function closedDictionaries({ list, open }: Dictionaries): readonly number[] {
   return list.map(({ number }) => number).filter((number) => number !== open);
 }
 
 /**
- * The first that may go (I21): not in use, and every node that has a place in a group says, knowing the map as it is now, that nothing it leads is
- * packed with it. Undefined while that is not so, or somebody is missing or learns: another one may lead then, with what was there before.
+ * Plans to drop the first closed dictionary (I21). Every node with a shard position must have reported, knowing the
+ * current map, that no value for which it is primary is compressed with it. Returns undefined until then, and while any
+ * node is missing or learning, because another node may then become primary with older data.
  *
- * @param sinceIndex Raft index up to which every node has to have applied the map
+ * @param sinceIndex The Raft index up to which every node must have applied the map.
  */
 export function planDictionaryDrop(
   dictionaries: Dictionaries,

@@ -1,8 +1,9 @@
 /**
- * Dictionaries and their commands as bytes: entries of the Raft log, and snapshots. On disk and on the wire, so a change takes a new format number.
+ * This module encodes dictionaries and their commands for Raft log entries and snapshots. The bytes are stored on disk
+ * and sent on the wire, so any change needs a new format number.
  *
  *   command      := ENTRY_KIND.dictionaries format(1 byte) kind(1 byte) number [bytes]
- *   dictionaries := format(1 byte) open next count (number bytes)*        (numbers: varint; bytes: with their length before them)
+ *   dictionaries := format(1 byte) open next count (number bytes)*        (numbers: varint; bytes: length-prefixed)
  */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -22,7 +23,7 @@ export function encodeDictionaryCommand(command: DictionaryCommand): Uint8Array<
   return writer.finish();
 }
 
-/** Throws MalformedBytes. */
+/** Decodes a dictionary command. Throws MalformedBytes on invalid input. */
 export function decodeDictionaryCommand(bytes: Uint8Array): DictionaryCommand {
   const reader = new ByteReader(bytes);
   if (reader.uint8() !== ENTRY_KIND.dictionaries) throw new MalformedBytes('not a dictionary command');
@@ -53,7 +54,7 @@ export function encodeDictionaries({ list, open, next }: Dictionaries): Uint8Arr
   return writer.finish();
 }
 
-/** Throws MalformedBytes. */
+/** Decodes the dictionaries of a snapshot. Throws MalformedBytes on invalid input. */
 export function decodeDictionaries(bytes: Uint8Array): Dictionaries {
   const reader = new ByteReader(bytes);
   readFormat(reader, 'list of dictionaries', FORMAT);

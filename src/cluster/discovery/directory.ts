@@ -28,7 +28,7 @@ export interface DirectoryNode extends NodeEndpoints {
 }
 
 export interface Assignment {
-  /** Empty until some node has been up. */
+  /** The node that the name points to. It is empty until some node has been up. */
   readonly nodeId: string;
   /** Grows each time that the name moves. */
   readonly epoch: number;

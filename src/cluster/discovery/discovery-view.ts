@@ -1,11 +1,11 @@
-/** What one node knows about the directory, and which nodes its Sentinel port names as a result. */
+/** This module holds what one node knows about the directory, and derives which nodes its Sentinel port names. */
 import { type Assignment, type Directory, type DirectoryNode, isEligible, type NodeReport } from './directory.js';
 
 export interface DiscoveryView {
-  /** Undefined before the first directory arrives, and after it has expired. */
+  /** The current directory. It is undefined before the first one arrives and after it has expired. */
   readonly directory: Directory | undefined;
   readonly nameCount: number;
-  /** This node leads, or has heard a leader within the failure timeout. */
+  /** Whether this node is the leader, or has heard from a leader within the failure timeout. */
   readonly hasLeader: boolean;
   /** The leader sends no directory, because it runs an earlier release. */
   readonly leaderLacksDiscovery: boolean;

@@ -73,14 +73,14 @@ export class Discovery {
   private timeoutTicks: number;
   private now = 0;
   private report: NodeReport | undefined;
-  /** Invariant: it is never replaced by an older one. */
+  /** Invariant: the directory is never replaced by an older one. */
   private directory: Directory | undefined;
   /** The tick at which the directory was last received or sent. */
   private refreshedTick = -Infinity;
   private lastReported: { readonly report: NodeReport; readonly term: number; readonly tick: number } | undefined;
   /** The tick of the last Raft response of each follower, by Raft id. */
   private readonly responseTicks = new Map<number, number>();
-  /** The first and the last tick of the latest period in which this node led or heard a leader. */
+  /** The first and the last tick of the latest period in which this node was the leader or heard from one. */
   private readonly contact = { first: 0, last: -Infinity };
   /** The last tick at which this node was connected to each member, by node id. */
   private readonly connectedTicks = new Map<string, number>();
@@ -121,7 +121,10 @@ export class Discovery {
     if (message.inherited !== undefined) this.adopt(message.inherited);
   }
 
-  /** Does what is due. The caller polls after each input, and at least once per heartbeat while this node leads. */
+  /**
+   * Performs the work that is due. The caller polls after each input, and at least once per heartbeat while this node
+   * is the leader.
+   */
   poll(context: DiscoveryContext): DiscoveryOutput {
     const { report } = this;
     if (report === undefined) return NOTHING;
@@ -169,7 +172,7 @@ export class Discovery {
     this.contact.last = this.now;
   }
 
-  /** Returns false for a directory that a newer one has overtaken. */
+  /** Returns false if the directory has been superseded by a newer one. */
   private adopt(directory: Directory): boolean {
     const { directory: known } = this;
     if (known !== undefined && isOlder(directory, known)) return false;
@@ -230,7 +233,7 @@ export class Discovery {
     };
   }
 
-  /** A node goes down by its report, by a broken connection or by silence. Only a report brings it up again. */
+  /** A node is marked down by its own report, a broken connection or silence. Only a report marks it up again. */
   private observeNodes(leadership: Leadership, { members, connected }: DiscoveryContext): readonly DirectoryNode[] {
     const { reports, downTicks, sinceTick } = leadership;
     // While a node with a lost disk is replaced, two members have its id. The later one is current.
@@ -256,7 +259,7 @@ export class Discovery {
   }
 }
 
-/** It is longer than an election without a split vote. */
+/** Returns the failure timeout, which is longer than an election without a split vote. */
 export function failureTimeoutTicks(timings: Pick<DiscoveryOptions, 'electionTicks' | 'heartbeatTicks'>): number {
   return 2 * timings.electionTicks + timings.heartbeatTicks;
 }

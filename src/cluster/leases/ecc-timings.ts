@@ -1,18 +1,27 @@
-/** The times of ecc mode's control plane (docs/internals/replication.md), and the relations between them that keep leases safe. */
+/**
+ * This module defines the timings of the control plane of ecc mode (docs/internals/replication.md), and the relations
+ * between them that keep leases safe.
+ */
 import { DcacheError } from '../../base/errors.js';
 
 export interface EccTimings {
-  /** Between two heartbeats of a node. */
+  /** The interval between a node's heartbeats. */
   readonly heartbeatMs: number;
-  /** How long a grant lasts from the sending of its heartbeat, by the node's clock. */
+  /** The duration of a grant, measured on the node's clock from when its heartbeat was sent. */
   readonly leaseMs: number;
-  /** By how much one clock may run slower than another. */
+  /** The maximum amount by which one clock may run slower than another. */
   readonly driftPercent: number;
-  /** A node that has not been heard for so long is taken out. More than a lease with drift. */
+  /** The silence after which a node is removed. It must exceed a lease plus drift. */
   readonly heartbeatTimeoutMs: number;
-  /** A link with an Append unacknowledged for so long is broken. More than heartbeatTimeoutMs: a dead node is no bad link. */
+  /**
+   * The time after which a link with an unacknowledged Append counts as broken. It must exceed heartbeatTimeoutMs, so
+   * that a dead node is not mistaken for a bad link.
+   */
   readonly linkTimeoutMs: number;
-  /** No other leader is elected within so long of this one's quorum contact: Raft's tick times electionTicks. */
+  /**
+   * The time after a leader's quorum contact within which no other leader can be elected: the Raft tick times
+   * electionTicks.
+   */
   readonly minElectionTimeoutMs: number;
 }
 
@@ -25,12 +34,12 @@ export const DEFAULT_ECC_TIMINGS: EccTimings = {
   minElectionTimeoutMs: 300,
 };
 
-/** `durationMs` of one clock, as long as it can take by another. */
+/** Returns the longest time that `durationMs` on one clock can take on another. */
 export function withDrift(timings: EccTimings, durationMs: number): number {
   return (durationMs * (100 + timings.driftPercent)) / 100;
 }
 
-/** I4(d): how long a new leader takes no primary out, since it does not know the leases of the one before. */
+/** Returns how long a new leader removes no primary, because it does not know its predecessor's leases (I4(d)). */
 export function quietAfterElectionMs(timings: EccTimings): number {
   return withDrift(timings, timings.minElectionTimeoutMs + timings.leaseMs);
 }
@@ -40,7 +49,7 @@ export function overdueFlushMs({ linkTimeoutMs }: EccTimings): number {
   return (linkTimeoutMs * 2) / 3;
 }
 
-/** What is wrong with these times, CONFIG_INVALID; undefined if nothing is. */
+/** Returns a CONFIG_INVALID error if the timings are inconsistent, otherwise undefined. */
 export function checkEccTimings(timings: EccTimings): DcacheError | undefined {
   const reason = reasonAgainst(timings);
   return reason === undefined ? undefined : new DcacheError('CONFIG_INVALID', reason);

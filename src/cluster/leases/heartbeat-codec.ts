@@ -1,5 +1,6 @@
 /**
- * Heartbeats and their replies as bytes between control threads. Integers are varints; a list is its length and its items.
+ * This module encodes the heartbeats and replies that control threads exchange. Integers are varints; a list is its
+ * length followed by its items.
  *
  *   heartbeat := format(1 byte) nodeId incarnation sequence mapIndex (group epoch)* declaration* (group joinIndex)*
  *                (nodeId ageMs)* (group index)* freeBytes leaving(1 byte) answeredIn refillPaused(1 byte)
@@ -25,7 +26,7 @@ import type { Declaration } from '../map/map-commands.js';
 
 const FORMAT = 1;
 
-/** Ages may be fractions of a millisecond; they are rounded up. */
+/** Encodes a heartbeat. Fractional ages are rounded up to whole milliseconds. */
 export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter().uint8(FORMAT);
   writeMember(writer, heartbeat);
@@ -47,7 +48,10 @@ export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array<ArrayBuffer> {
   return writer.finish();
 }
 
-/** Without zone, loads and the places that the node has room for, which release 0.1.0 does not know. Throws MalformedBytes. */
+/**
+ * Decodes a heartbeat. The format has no zone, loads or shard capacity, which release 0.1.0 does not support. Throws
+ * MalformedBytes on invalid input.
+ */
 export function decodeHeartbeat(bytes: Uint8Array): Heartbeat {
   const reader = new ByteReader(bytes);
   readFormat(reader, 'heartbeat', FORMAT);
@@ -79,7 +83,7 @@ export function decodeHeartbeat(bytes: Uint8Array): Heartbeat {
   return heartbeat;
 }
 
-/** Release 0.1.0 knows no exceptions: it is granted nothing while there are some. */
+/** Encodes a reply. Release 0.1.0 does not support excepted groups, so no lease is granted while there are any. */
 export function encodeHeartbeatReply(reply: HeartbeatReply): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter().uint8(FORMAT).varint(reply.incarnation).varint(reply.sequence);
   writer.varint(reply.exceptGroups.length > 0 ? 0 : reply.leaseMs).varint(reply.mapIndex);
@@ -92,7 +96,7 @@ export function encodeHeartbeatReply(reply: HeartbeatReply): Uint8Array<ArrayBuf
     .finish();
 }
 
-/** Throws MalformedBytes. */
+/** Decodes a heartbeat reply. Throws MalformedBytes on invalid input. */
 export function decodeHeartbeatReply(bytes: Uint8Array): HeartbeatReply {
   const reader = new ByteReader(bytes);
   readFormat(reader, 'heartbeat reply', FORMAT);

@@ -1,44 +1,48 @@
 /**
- * What a node tells the Raft leader in regular intervals, and what it is answered (docs/internals/replication.md). Travels between control
- * threads; what is about data comes from the node's main thread, by its last report.
+ * This module defines the heartbeat that a node periodically sends to the Raft leader, and the reply
+ * (docs/internals/replication.md). Both travel between control threads. The fields about data come from the latest
+ * report of the node's main thread.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import type { Declaration } from '../map/map-commands.js';
 
-/** A configuration of a group. */
+/** Identifies one configuration of a group. */
 export interface GroupEpoch {
   readonly group: number;
   readonly epoch: number;
 }
 
-/** A group of which fewer members are up than it needs (loss-plan.ts): part of it cannot be served, whatever the map says. */
+/** A group with fewer members up than it needs (loss-plan.ts). Part of it cannot be served, regardless of the map. */
 export interface UnavailableGroup extends GroupEpoch {
-  /** In-sync members that cannot return. */
+  /** The in-sync members that cannot return. */
   readonly over: readonly NodeId[];
-  /** In-sync members that are not up and may return. */
+  /** The in-sync members that are down and may return. */
   readonly silent: readonly NodeId[];
-  /** Too few are up or may return: what they held cannot be had back. */
+  /** Whether too few members are up or may return, so that their data cannot be recovered. */
   readonly isLost: boolean;
 }
 
-/** What a place costs its holder (actors/ecc/load-meter.ts). */
+/** The load that a shard position puts on its holder (actors/ecc/load-meter.ts). */
 export interface PositionLoad {
   readonly group: number;
-  /** Memory that it takes. */
+  /** The memory that the position uses. */
   readonly bytes: number;
-  /** Taken by the partition that is led there, on average; millionths of a processor. */
+  /** The average CPU time of the partition whose primary is at this position, in millionths of a core. */
   readonly processor: number;
 }
 
-/** An earlier life of a node, of which all that it held of a group has been read from the disk. */
+/** An earlier incarnation of a node whose entire copy of a group has been read from disk. */
 export interface SavedIncarnation {
   readonly group: number;
   readonly incarnation: number;
-  /** From a journal; else from what that life wrote when it was stopped. */
+  /** Whether the copy comes from a journal rather than from a shutdown image. */
   readonly isJournaled: boolean;
-  /** But for what it acknowledged last: it has no heir, and counts only where the group goes back to its disks. */
+  /**
+   * Whether the copy may lack the last acknowledged writes. Such a copy cannot be resumed, and counts only when the
+   * group rolls back to its disks.
+   */
   readonly isPartial: boolean;
-  /** Releases before 0.4.0 report none. */
+  /** The extent of each partition's log. Releases before 0.4.0 report none. */
   readonly logs: readonly SavedLog[];
 }
 
@@ -52,26 +56,32 @@ export interface SavedLog {
   readonly lastEpoch: number;
 }
 
-/** The main thread's part of a heartbeat: renewed every few milliseconds and whenever something in it changes. */
+/** The main thread's part of a heartbeat. It is refreshed every few milliseconds and whenever it changes. */
 export interface DataReport {
-  /** Raft index up to which the main thread has applied the map. */
+  /** The Raft index up to which the main thread has applied the map. */
   readonly mapIndex: number;
-  /** Epochs for which the main thread answers nothing any more; repeated until it applies a newer epoch of the group. */
+  /**
+   * The epochs in which the main thread has stopped serving. Each is repeated until the node applies a newer epoch of
+   * the group.
+   */
   readonly letGo: readonly GroupEpoch[];
   readonly declarations: readonly Declaration[];
-  /** Attempts to join that cannot succeed any more, a stream having broken: to be begun anew under another joinIndex. */
+  /** The join attempts that can no longer succeed because a stream broke. They must restart under another joinIndex. */
   readonly brokenJoins: readonly { readonly group: number; readonly joinIndex: number }[];
-  /** Peers with Appends of this node unacknowledged, and for how long the oldest has been. */
+  /** The peers that have not acknowledged Appends from this node, with the age of the oldest one. */
   readonly unacknowledged: readonly { readonly nodeId: NodeId; readonly ageMs: number }[];
-  /** Largest index of any log of the group that this node is primary in. */
+  /** For each group, the largest index of any log for which this node is primary. */
   readonly lastIndexes: readonly { readonly group: number; readonly index: number }[];
-  /** No value that this node leads is packed with a dictionary of a lower number, nor will be (I21); 0: that is not known. */
+  /**
+   * No value for which this node is primary is or will be compressed with a lower-numbered dictionary (I21). 0 means
+   * unknown.
+   */
   readonly packedFrom: number;
   readonly freeBytes: number;
-  /** Places in groups that it has room for under its memory cap, those that it holds included. */
+  /** The number of shard positions that fit under the node's memory limit, including those that it holds. */
   readonly mostPlaces: number;
   readonly loads: readonly PositionLoad[];
-  /** The node is about to stop: to be taken out of its groups, one after the other, and not to be taken in again. */
+  /** Whether the node is about to stop. It must be removed from its groups one by one and not be readmitted. */
   readonly leaving: boolean;
   /** The node is leaving in order to shut down, and will write its values to disk (I35). */
   readonly keepsCopy: boolean;
@@ -79,13 +89,18 @@ export interface DataReport {
   readonly commitsWaiting: readonly number[];
   /** Groups whose shutdown image the journal of this node has not adopted durably yet (I36). */
   readonly adopting: readonly number[];
-  /** It takes no more requests and is about to end, in sync or not. */
+  /** Whether the node accepts no more requests and is about to exit, in sync or not. */
   readonly halting: boolean;
-  /** Lives that it could go on with (resume-plan.ts). Told from its first heartbeat on. */
+  /** The incarnations that the node could resume (resume-plan.ts). They are reported from its first heartbeat on. */
   readonly resumes: readonly SavedIncarnation[];
-  /** Its memory could not hold its part of a group: not to be taken in as a learner for a while. */
+  /**
+   * Whether the node's memory could not hold its part of a group, so that it must not be admitted as a learner for a
+   * while.
+   */
   readonly refillPaused: boolean;
-  /** Groups of which this node leads something that nobody who is in sync can decode, though no member is gone. */
+  /**
+   * The groups in which this node is primary for data that no in-sync member can decode, although no member is gone.
+   */
   readonly damaged: readonly GroupEpoch[];
 }
 
@@ -113,45 +128,55 @@ export const EMPTY_REPORT: DataReport = {
 export interface Heartbeat extends DataReport {
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
-  /** What fails together with it (zones.ts); empty from a node of release 0.1.0. */
+  /** The node's failure domain (zones.ts). It is empty for a node of release 0.1.0. */
   readonly zone: string;
-  /** Counts this incarnation's heartbeats, from 1: the reply names it, and a lease counts from when it was sent. */
+  /**
+   * The number of this heartbeat within the incarnation, from 1. The reply names it, and a lease counts from when that
+   * heartbeat was sent.
+   */
   readonly sequence: number;
-  /** Newest term of whose leader this incarnation has had an answer; 0: none yet. */
+  /** The newest term whose leader has replied to this incarnation, or 0 if none has yet. */
   readonly answeredIn: number;
 }
 
 export interface HeartbeatReply {
-  /** Of whom it answers: a reply to an earlier life counts for nothing. */
+  /** The incarnation that the reply is for. A reply to an earlier incarnation is ignored. */
   readonly incarnation: Incarnation;
   readonly sequence: number;
-  /** In which the leader leads: whoever names it in a heartbeat has been alive since. */
+  /** The leader's term. A node that names it in a heartbeat has been alive since this reply. */
   readonly term: number;
-  /** Length of the lease from the sending of that heartbeat, ms; 0: none is granted. */
+  /** The lease duration in ms, counted from when that heartbeat was sent; 0 if no lease is granted. */
   readonly leaseMs: number;
-  /** Groups that the lease is not for; ascending. For these an earlier one may still run. */
+  /** The groups that the lease does not cover, in ascending order. An earlier lease may still be valid for them. */
   readonly exceptGroups: readonly number[];
-  /** I4(a): index of the leader's last log entry, committed or not. The lease is usable once the map is applied up to it. */
+  /**
+   * The index of the leader's last log entry, committed or not. The lease is usable once the map is applied up to it
+   * (I4(a)).
+   */
   readonly mapIndex: number;
-  /** The node is asked to let go of these, and gets no more leases for them if it does not within one lease time. */
+  /**
+   * The groups that the node is asked to relinquish. It gets no more leases for them unless it does so within one lease
+   * duration.
+   */
   readonly letGo: readonly GroupEpoch[];
   /**
-   * A planned change waits for the node to let go of these, once all that it has accepted as a primary there is committed and
-   * answered. Asked for again in every reply while the plan stands; nothing is withheld if it does not.
+   * The groups for which a planned change awaits a graceful handover. The node relinquishes them once everything that
+   * it has accepted as primary there is committed and answered. The request is repeated in every reply while the plan
+   * stands, and no lease is withheld if the node does not comply.
    */
   readonly handOver: readonly GroupEpoch[];
-  /** The node is leaving, and need not wait for others, who leave as well. */
+  /** Tells a leaving node that it need not wait for the others, because they are leaving too. */
   readonly leaveRefused: boolean;
-  /** All groups of the cluster that are in trouble. */
+  /** All unavailable groups of the cluster. */
   readonly troubles: readonly UnavailableGroup[];
 }
 
-/** Whether no change of the map can be due for what it says. */
+/** Returns whether the report contains nothing that could require a map change. */
 export function asksForNothing(report: DataReport): boolean {
   return requestsOf(report).every((request) => request === false || (request !== true && request.length === 0));
 }
 
-/** Whether `a` and `b` say the same in all that a change of the map may wait for. */
+/** Returns whether `a` and `b` agree in every field that a map change may wait for. */
 export function sameRequests(a: DataReport, b: DataReport): boolean {
   if (a === b || (asksForNothing(a) && asksForNothing(b))) return true;
   return JSON.stringify(requestsOf(a)) === JSON.stringify(requestsOf(b));

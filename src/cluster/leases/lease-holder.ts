@@ -1,26 +1,27 @@
 /**
- * A node's side of its lease (docs/internals/replication.md, I4). A grant counts from when its heartbeat was *sent*, so that a reply that was long
- * under way shortens the lease rather than stretching it; only the sender knows that time, and keeps it here.
+ * This module is a node's side of its lease (docs/internals/replication.md, I4). A grant counts from when its heartbeat
+ * was *sent*, so a delayed reply shortens the lease rather than extending it. Only the sender knows that time, and
+ * records it here.
  */
 import { assert } from '../../base/assert.js';
 import type { Incarnation } from '../../base/ids.js';
 import type { HeartbeatReply } from './heartbeat.js';
 
 export interface LeaseGrant {
-  /** On the clock of {@link LeaseHolder.begin}. */
+  /** The end of the lease, on the clock of {@link LeaseHolder.begin}. */
   readonly leaseEndMs: number;
-  /** Usable by a main thread that has applied the map up to here. */
+  /** The index up to which the main thread must have applied the map before it uses the grant. */
   readonly mapIndex: number;
-  /** It says nothing of these groups. */
+  /** The groups that the grant does not cover. */
   readonly exceptGroups: readonly number[];
 }
 
-/** Heartbeats whose replies may still count; far more than a lease is long. */
+/** The number of recent heartbeats whose replies can still count. They span far more than one lease. */
 const MAX_REMEMBERED = 64;
 
 export class LeaseHolder {
   private readonly incarnation: Incarnation;
-  /** When each heartbeat was sent, by sequence; the newest MAX_REMEMBERED. */
+  /** The send time of each of the newest MAX_REMEMBERED heartbeats, by sequence number. */
   private readonly sentMs = new Map<number, number>();
   private lastSequence = 0;
   private current: LeaseGrant = { leaseEndMs: Number.NEGATIVE_INFINITY, mapIndex: 0, exceptGroups: [] };
@@ -29,12 +30,15 @@ export class LeaseHolder {
     this.incarnation = incarnation;
   }
 
-  /** The grant that ends last. */
+  /** The grant that expires last. */
   get grant(): LeaseGrant {
     return this.current;
   }
 
-  /** To be called when a heartbeat is about to be sent, before anything else is: its sequence. The clock never goes back. */
+  /**
+   * Records the send time of a heartbeat and returns its sequence number. Call it first when a heartbeat is about to be
+   * sent. The clock must be monotonic.
+   */
   begin(nowMs: number): number {
     const sequence = ++this.lastSequence;
     this.sentMs.set(sequence, nowMs);
@@ -43,7 +47,7 @@ export class LeaseHolder {
     return sequence;
   }
 
-  /** The new grant; undefined when the reply gives nothing beyond the one before. */
+  /** Returns the new grant, or undefined if the reply does not extend the previous one. */
   onReply(reply: HeartbeatReply): LeaseGrant | undefined {
     const isToAnotherLife = reply.incarnation !== this.incarnation;
     if (isToAnotherLife) return undefined;

@@ -1,17 +1,19 @@
 /**
- * The Raft leader's side of leases (docs/internals/replication.md, I4 b and c): decides on each heartbeat whether it is answered with a lease, knows
- * until when each process life may hold one, and asks primaries to let go. Begun afresh with every term of leading: what an
- * earlier leader granted is not in it, which is what the quiet time of map-planner.ts is for (I4 d).
+ * This module is the Raft leader's side of leases (docs/internals/replication.md, I4 b and c). It decides for each
+ * heartbeat whether to grant a lease, tracks until when each incarnation may hold one, and asks primaries to relinquish
+ * groups. The ledger starts empty in every term. It does not contain an earlier leader's grants, which is why
+ * map-planner.ts observes a quiet period (I4 d).
  *
- * A lease is for all groups but those that are named with it (I4 f): one whose members are too few to go on, and one that the node was asked to let go
- * of and has not one lease time later. It gets none for that group then until the group has a new epoch, and those for others as before.
+ * A lease covers all groups except those that it lists (I4 f): a group with too few members to continue, and a group
+ * that the node has not relinquished one lease duration after being asked to. The node then gets no lease for that
+ * group until the group has a new epoch, and its leases for other groups continue.
  */
 import type { NodeId } from '../../base/ids.js';
 import { sameMember, type ClusterMap, type Group, type GroupMember } from '../map/cluster-map.js';
 import { withDrift, type EccTimings } from './ecc-timings.js';
 import type { Heartbeat, HeartbeatReply } from './heartbeat.js';
 
-/** `member` is to answer nothing more as a primary of `group` in `epoch`. */
+/** A request that `member` stop serving as a primary of `group` in `epoch`. */
 export interface LetGoRequest {
   readonly member: GroupMember;
   readonly group: number;
@@ -20,13 +22,16 @@ export interface LetGoRequest {
 
 export interface Lease {
   readonly member: GroupMember;
-  /** On the leader's clock, drift included. From then on the node answers nothing by any grant of this leader. */
+  /**
+   * The end of the lease on the leader's clock, including drift. After it, the node serves nothing under any grant of
+   * this leader.
+   */
   readonly endMs: number;
-  /** By group, of those that the last grant was not for: when the last one ends that was. */
+  /** For each group that the latest grant excluded, the end of the last grant that covered it. */
   readonly earlierEndsMs: ReadonlyMap<number, number>;
 }
 
-/** When the member's right to answer for that group ends. */
+/** Returns when the member's right to serve the group expires. */
 export function leaseEndMs({ endMs, earlierEndsMs }: Lease, group: number): number {
   return earlierEndsMs.get(group) ?? endMs;
 }
@@ -36,28 +41,31 @@ export interface GrantContext {
   readonly nowMs: number;
   /** Latest T such that a quorum has acknowledged a message sent at or after T. */
   readonly quorumContactMs: number;
-  /** Raft index of the leader's last log entry, committed or not. */
+  /** The Raft index of the leader's last log entry, committed or not. */
   readonly lastLogIndex: number;
   /** Nodes that have been heard from within heartbeatTimeoutMs, the sender included. */
   readonly aliveNodes: ReadonlySet<NodeId>;
   readonly map: ClusterMap;
-  /** In which the sender has a place, or takes one: it serves as soon as it has that. */
+  /**
+   * The groups in which the sender holds a shard position or is taking one over. It serves as soon as it has the
+   * position.
+   */
   readonly held: readonly Group[];
 }
 
 interface Asked {
   readonly request: LetGoRequest;
   readonly sinceMs: number;
-  /** Whether leases are withheld for it; stays so until the group has another epoch. */
+  /** Whether leases are withheld for the group. It stays set until the group has a new epoch. */
   readonly overdue: boolean;
 }
 
-/** What a reply to a heartbeat says about leases. */
+/** The lease fields of a heartbeat reply. */
 export type LeaseAnswer = Omit<HeartbeatReply, 'term' | 'troubles' | 'handOver' | 'leaveRefused'>;
 
 export class LeaseLedger {
   private readonly timings: EccTimings;
-  /** Those that run, and those that ran out since the last heartbeat. */
+  /** The active leases, and those that have expired since the last heartbeat. */
   private running: readonly Lease[] = [];
   private asked: readonly Asked[] = [];
 
@@ -65,19 +73,19 @@ export class LeaseLedger {
     this.timings = timings;
   }
 
-  /** Leases that may be in force at `nowMs`. */
+  /** Returns the leases that may be in force at `nowMs`. */
   leases(nowMs: number): readonly Lease[] {
     return this.running.filter(({ endMs }) => endMs > nowMs);
   }
 
-  /** Requests that were not followed in time: these members get no leases for that group until it has another epoch. */
+  /** The requests that were not obeyed in time. These members get no lease for the group until it has a new epoch. */
   get overdue(): readonly LetGoRequest[] {
     return this.asked.filter(({ overdue }) => overdue).map(({ request }) => request);
   }
 
   /**
-   * Who is to let go of what, by the newest plan. What is not asked for any more is forgotten, unless it is overdue; requests of
-   * another epoch than the map's are settled.
+   * Sets which members must relinquish which groups, according to the newest plan. Requests that are no longer made are
+   * dropped unless they are overdue. Requests for an epoch other than the map's are settled.
    */
   ask(requests: readonly LetGoRequest[], map: ClusterMap, nowMs: number): void {
     const isOpen = ({ group, epoch }: LetGoRequest): boolean => map.groups[group]?.epoch === epoch;
@@ -91,7 +99,7 @@ export class LeaseLedger {
     this.asked = [...kept, ...added];
   }
 
-  /** The answer; a lease in it is on the books. */
+  /** Returns the reply to a heartbeat, and records any lease that it grants. */
   answer(heartbeat: Heartbeat, context: GrantContext): LeaseAnswer {
     const mine = this.renewAsked(heartbeat, context.nowMs);
     const { incarnation, sequence } = heartbeat;
@@ -105,7 +113,7 @@ export class LeaseLedger {
     return { ...reply, exceptGroups, leaseMs: this.timings.leaseMs };
   }
 
-  /** What the sender is asked for, after those that it has not followed in time have become overdue. */
+  /** Marks the requests that the sender has not obeyed in time as overdue, and returns all requests to that sender. */
   private renewAsked(heartbeat: Heartbeat, nowMs: number): readonly Asked[] {
     const hasLetGo = ({ group, epoch }: LetGoRequest): boolean =>
       heartbeat.letGo.some((given) => given.group === group && given.epoch === epoch);
@@ -128,8 +136,9 @@ export class LeaseLedger {
 }
 
 /**
- * I4(b) and (f): the groups that a lease for the sender would not be for. Undefined when there is no other: a node that holds nothing needs none.
- * @param overdue of which it has not let go in time
+ * Returns the groups that a lease for the sender would exclude (I4(b) and (f)). Returns undefined if it would cover no
+ * group, because a node that holds nothing needs no lease.
+ * @param overdue The groups that the sender has not relinquished in time.
  */
 function exceptionsFor(
   { aliveNodes, map, held }: GrantContext,

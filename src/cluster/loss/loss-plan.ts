@@ -1,19 +1,23 @@
 /**
- * Groups that have lost more than the code can bear, and the command that declares it (docs/internals/replication.md). Pure:
- * the map and what the Raft leader has observed in.
+ * This module detects groups that have lost more than the code tolerates, and plans the command that declares the loss
+ * (docs/internals/replication.md). It is pure: its inputs are the map and the Raft leader's observations.
  *
- * A group is in *trouble* while fewer of its in-sync members are up than it needs (`neededMembers`): nobody can leave it, so
- * everybody stays in. A member *may return* while no newer life of its node has been heard and the cluster still knows the node; a
- * process that is over, or whose node was removed for good, cannot, unless it is on the disk of its node (resume-plan.ts). The group is *lost* when too few are up or may return.
+ * A group is *unavailable* while fewer of its in-sync members are up than it needs (`neededMembers`). No member can
+ * leave it then, so all stay in. A member *may return* while no newer incarnation of its node has been heard and the
+ * node still belongs to the cluster. A member whose process has exited, or whose node was permanently removed, cannot
+ * return unless its copy is on the node's disk (resume-plan.ts). The group is *lost* when too few members are up or may
+ * return.
  *
- * A group is *damaged* when all its in-sync members are up, and one of them reports that it leads something that nobody can decode: more of a
- * stripe is wrong or missing than its parity can bear, a bit having flipped in a shard while a segment was away. It counts as lost; declaring
- * that takes nobody out, and is what the reporting node waits for before it gives the segment up (actors/recovery/loss-sweep.ts).
+ * A group is *damaged* when all its in-sync members are up and one of them reports that it is primary for data that no
+ * node can decode. More of a stripe is then wrong or missing than its parity tolerates, because a bit flipped in a
+ * shard while a segment was unavailable. A damaged group counts as lost. Declaring that loss removes no member, and the
+ * reporting node waits for it before it abandons the segment (actors/recovery/loss-sweep.ts).
  *
- * Declaring (accept-loss) is for lost groups only: when a person has asked for that very epoch, or by itself under `--on-loss reset`.
- * All who are up stay. Whoever does not answer leaves, even if it may return; its lease has to be over (I4 c), and if it comes back
- * after all it finds itself out of the group and joins with nothing. A person's word is for one epoch; another leader does not know of it,
- * and the person is told so.
+ * Only a lost group can be declared (accept-loss): when an operator has requested it for exactly that epoch, or
+ * automatically under `--on-loss reset`. All members that are up stay. A member that does not respond leaves, even if
+ * it may return. Its lease must have expired (I4 c), and if it does come back, it finds itself out of the group and
+ * rejoins empty. An operator's request applies to one epoch. A new leader does not know of it, and the operator is
+ * informed of that.
  */
 import type { NodeId } from '../../base/ids.js';
 import {
@@ -32,26 +36,28 @@ import { successorOf, journalsToRollBackTo } from './saved-copies.js';
 
 /** What declaring a loss would do to one data position. */
 export type PositionFate =
-  /** Its holder is there: nothing is lost. */
+  /** The position's holder is up, so nothing is lost. */
   | 'kept'
-  /** A parity holder leads: the newest writes, and what the survivors can still decode, are kept. */
+  /** A parity holder becomes primary. The newest writes and whatever the survivors can still decode are kept. */
   | 'decoded'
-  /** Nobody knows anything of it: it begins empty. */
+  /** No survivor knows anything of the partition, so it restarts empty. */
   | 'emptied';
 
 /** What declaring the loss of a group would do now. */
 export interface LossPreview extends UnavailableGroup {
   readonly survivors: readonly GroupMember[];
-  /** By data position. */
+  /** The fate of each data position. */
   readonly fates: readonly PositionFate[];
-  /** Holders of positions that would begin empty, and are not up: the loss cannot be declared before. */
+  /**
+   * The holders that are down and whose positions would restart empty. The loss cannot be declared until they are up.
+   */
   readonly missing: readonly NodeId[];
 }
 
-/** Under `--on-loss reset`, how many heartbeat timeouts a silent member is waited for. */
+/** The number of heartbeat timeouts for which a silent member is awaited under `--on-loss reset`. */
 const RESET_PATIENCE_TIMEOUTS = 10;
 
-/** @param groups that are looked at */
+/** @param groups The groups to examine. */
 export function unavailableGroupsOf(
   { k, groups: all }: ClusterMap,
   observed: Observations,
@@ -60,7 +66,7 @@ export function unavailableGroupsOf(
   return groups.flatMap((group) => unavailabilityOf(group, k, observed) ?? []);
 }
 
-/** Undefined while the group has enough members up. */
+/** Describes why the group is unavailable, or returns undefined while it has enough members up. */
 export function unavailabilityOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
   const down = group.inSync.filter(
     (member) => isGone(observed, member) && successorOf(observed, group, member) === undefined,
@@ -80,7 +86,7 @@ export function unavailabilityOf(group: Group, k: number, observed: Observations
   return { group: group.id, epoch: group.epoch, over, silent, isLost };
 }
 
-/** I32: too few members are up or may return, and enough of their journals have been read. */
+/** Returns whether too few members are up or may return, and enough of their journals have been read (I32). */
 export function isUndoDue(group: Group, k: number, observed: Observations): boolean {
   if (journalsToRollBackTo(observed, group, k).length === 0) return false;
   const whole = group.inSync.filter((member) => mayReturn(observed, group, member));
@@ -88,7 +94,7 @@ export function isUndoDue(group: Group, k: number, observed: Observations): bool
   return whole.length + returned.length < neededMembers(group, k);
 }
 
-/** Undefined unless the group is lost, damaged included. */
+/** Returns undefined unless the group is lost, which includes damaged. */
 function lossOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
   const trouble = unavailabilityOf(group, k, observed);
   if (trouble !== undefined) return trouble.isLost ? trouble : undefined;
@@ -100,7 +106,7 @@ function lossOf(group: Group, k: number, observed: Observations): UnavailableGro
   return isDamaged ? { group: id, epoch, over: [], silent: [], isLost: true } : undefined;
 }
 
-/** What declaring the loss of each lost group would do. */
+/** Returns what declaring the loss of each lost group would do. */
 export function previewLosses(map: ClusterMap, observed: Observations): readonly LossPreview[] {
   return map.groups.flatMap((group) => {
     const trouble = lossOf(group, map.k, observed);
@@ -123,7 +129,10 @@ function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observe
   return { ...trouble, survivors, fates, missing };
 }
 
-/** Undefined unless the group is lost, that may be declared, and all that it takes is the case. */
+/**
+ * Returns the command that declares the loss, or undefined unless the group is lost, the declaration is authorized, and
+ * all preconditions hold.
+ */
 export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const trouble = lossOf(group, map.k, observed);
   if (trouble === undefined) return undefined;
@@ -141,7 +150,7 @@ export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observat
   return { type: 'accept-loss', group: group.id, epoch: group.epoch, survivors, beginners };
 }
 
-/** Undefined unless somebody has taken note of the last loss of the group. */
+/** Returns the command that acknowledges the group's last loss, or undefined unless an operator has acknowledged it. */
 export function planAcknowledgement(group: Group, { acknowledgedLosses }: Observations): MapCommand | undefined {
   const { id, loss, lossGeneration } = group;
   const isNoted = acknowledgedLosses.some((noted) => noted.group === id && noted.lossGeneration === lossGeneration);

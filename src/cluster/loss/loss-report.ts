@@ -1,15 +1,18 @@
-/** What declaring a loss would do to a group, as it is told to people and programs. Pure. */
+/** This module reports to operators and clients what declaring a loss would do to a group. It is pure. */
 import type { GroupEpoch } from '../leases/heartbeat.js';
 import type { LossPreview } from './loss-plan.js';
 
 export interface GroupLossReport extends GroupEpoch {
-  /** Node ids of members that cannot come back with what they held, of those that do not answer, and of those that stay. */
+  /**
+   * The node ids of the members that cannot return with their data, of those that do not respond, and of those that
+   * stay.
+   */
   readonly over: readonly string[];
   readonly silent: readonly string[];
   readonly survivors: readonly string[];
-  /** By data position: a PositionFate. */
+  /** The PositionFate of each data position. */
   readonly fates: readonly string[];
-  /** Nodes that have to be up before the loss can be declared, and are not. */
+  /** The nodes that are down and must be up before the loss can be declared. */
   readonly missing: readonly string[];
 }
 

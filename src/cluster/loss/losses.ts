@@ -1,16 +1,19 @@
-/** Losses of data as the map tells of them: what a node says when groups lose data, so that a loss is never an ordinary miss. Pure. */
+/**
+ * This module derives data losses from the map, so that a node can report them and a loss never passes as an ordinary
+ * miss. It is pure.
+ */
 import type { NodeId } from '../../base/ids.js';
 import { type ClusterMap, inSyncMember, type LossNotice } from '../map/cluster-map.js';
 
-/** A process life, as a node knows its own. */
+/** A node's own id and incarnation. */
 interface Life {
   readonly nodeId: NodeId;
   readonly incarnation: number;
 }
 
 /**
- * Groups that lose data between two maps, in the given way, by id. Only those that `self` is in sync in: a node that applies the log
- * again after a restart is not told of losses before its time.
+ * Returns the ids of the groups that lost data in the given way between two maps. It includes only groups in which
+ * `self` is in sync, so a node that replays the log after a restart does not report losses from before its incarnation.
  */
 export function groupsThatLost(
   how: Exclude<LossNotice, 'none'>,
@@ -29,7 +32,10 @@ export function groupsThatLost(
 export const LOSS_POLICIES = ['wait', 'reset'] as const;
 export type LossPolicy = (typeof LOSS_POLICIES)[number];
 
-/** What the leader does about a group that is lost (loss-plan.ts): waits for a person's word, or declares the loss by itself. */
+/**
+ * Checks for a loss policy, which determines whether the leader waits for an operator or declares the loss of a group
+ * automatically (loss-plan.ts).
+ */
 export function isLossPolicy(text: string): text is LossPolicy {
   return (LOSS_POLICIES as readonly string[]).includes(text);
 }

@@ -1,11 +1,13 @@
 /**
- * Who goes on with the life of a process that was stopped (docs/internals/replication.md, I29). Pure: the map and what the Raft leader has observed in.
+ * This module decides which process resumes the incarnation of a stopped one (docs/internals/replication.md, I29). It
+ * is pure: its inputs are the map and the Raft leader's observations.
  *
- * The *heir* of a member is a newer life of its node that has read from its disk all that the member held of the group when it ended. To the
- * others it is as if the member had only been paused. An heir gives its file up when it is put in, so that is done only when it is of use.
+ * The *successor* of a member is a newer incarnation of its node that has read from disk everything that the member
+ * held of the group when it exited. To the other nodes, the member appears to have only paused. A successor gives up
+ * its file when it is admitted, so it is admitted only when that is useful.
  *
- * Where there are too few of them, and journals that lack the last moments, the group goes back to these (I32). Members that have lived on are ahead
- * of them, and leave.
+ * If there are too few successors but there are journals that lack the latest writes, the group rolls back to those
+ * journals (I32). Members that stayed alive are ahead of them and leave.
  */
 import {
   type ClusterMap,
@@ -30,13 +32,16 @@ import {
 } from '../map/observations.js';
 import { successorOf, journalsToRollBackTo, runningIncarnationOf, staleMembers } from './saved-copies.js';
 
-/** As many times as a silence is borne: so long after the last heir the other nodes are waited for, who would have to learn if they came later. */
+/**
+ * How long the other nodes are awaited after the last successor, in multiples of the heartbeat timeout. A node that
+ * came later would have to resync.
+ */
 const PATIENCE = 10;
 
 export function planResume(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const successions = dueSuccessions(map, group, observed);
   if (successions.length === 0) return undefined;
-  // A stale member leaves first: heirs that have resumed no longer report the copies that show it to be stale.
+  // A stale member leaves first: successors that have resumed no longer report the copies that show it to be stale.
   const [stale] = group.inSync.length > map.k ? staleMembers(observed, group) : [];
   if (stale !== undefined) {
     const mayGo = mayLeave(observed, group, map.k, stale);
@@ -51,12 +56,15 @@ export function planResume(map: ClusterMap, group: Group, observed: Observations
   return { type: 'resume', group: group.id, epoch: group.epoch, successions, ...(changesList && { former }) };
 }
 
-/** Returns the acting primaries that have to let go before departed members can return to their partitions (I35 d). */
+/**
+ * Returns the acting primaries that must relinquish their partitions before departed members can return to them (I35
+ * d).
+ */
 export function primariesToDisplace(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
   return group.former === undefined ? [] : displacedBy(dueSuccessions(map, group, observed), group, map.k);
 }
 
-/** Of a group for which `isUndoDue` holds. */
+/** Plans the rollback of a group for which `isUndoDue` holds. */
 export function planUndo({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const successions = journalsToRollBackTo(observed, group, k).flatMap((member) => {
     const heir = runningIncarnationOf(observed, member);
@@ -109,7 +117,10 @@ function mayMoreCome(successions: readonly Succession[], observed: Observations)
   return nowMs - lastCameMs < PATIENCE * timings.heartbeatTimeoutMs;
 }
 
-/** Whether the group is lost and will not begin empty by a cold start: whoever declares the loss keeps what the heirs have. */
+/**
+ * Returns whether the group is lost and will not be emptied by a cold start. Declaring the loss then keeps the
+ * successors' data.
+ */
 function areSurvivors({ groups, k }: ClusterMap, group: Group, observed: Observations): boolean {
   if (unavailabilityOf(group, k, observed)?.isLost !== true) return false;
   const isNeverSucceeded = (member: GroupMember): boolean =>

@@ -1,6 +1,7 @@
 /**
- * What the copies that nodes have read from their disks are good for (docs/internals/replication.md, I29, I32, I36 and I37). Nodes describe
- * their copies in heartbeats; resume-plan.ts and loss-plan.ts decide on them. Pure.
+ * This module determines what the copies that nodes have read from their disks can be used for
+ * (docs/internals/replication.md, I29, I32, I36 and I37). Nodes describe their copies in heartbeats; resume-plan.ts and
+ * loss-plan.ts decide on them. It is pure.
  */
 import type { Incarnation } from '../../base/ids.js';
 import {
@@ -16,7 +17,7 @@ import { RESUME_CLUSTER_VERSION } from '../cluster-version.js';
 import type { SavedIncarnation, SavedLog } from '../leases/heartbeat.js';
 import { isAlive, isSucceededBy, isTakenOut, type Observations } from '../map/observations.js';
 
-/** Returns the running life of the member's node if it has everything that the member held of the group. */
+/** Returns the running incarnation of the member's node if it has everything that the member held of the group. */
 export function successorOf(observed: Observations, group: Group, member: GroupMember): Incarnation | undefined {
   return isOnDisk(observed, group, member) ? runningIncarnationOf(observed, member) : undefined;
 }
@@ -27,13 +28,19 @@ export function runningIncarnationOf(observed: Observations, { nodeId }: GroupMe
     : undefined;
 }
 
-/** Whether a newer life of the member's node, which may be down again, has reported a whole copy that is not stale. */
+/**
+ * Returns whether a newer incarnation of the member's node, which may be down again, has reported a complete copy that
+ * is not stale.
+ */
 export function isOnDisk(observed: Observations, group: Group, member: GroupMember): boolean {
   const copy = copyOf(observed, group, member);
   return copy?.isPartial === false && !isStale(copy, copiesOf(observed, group));
 }
 
-/** I37: returns the members whose copies call themselves whole but lack committed entries, as after a restore of volume snapshots. */
+/**
+ * Returns the members whose copies claim to be complete but lack committed entries, as after a restore of volume
+ * snapshots (I37).
+ */
 export function staleMembers(observed: Observations, group: Group): readonly GroupMember[] {
   return group.inSync.filter(
     (member) => copyOf(observed, group, member)?.isPartial === false && !isOnDisk(observed, group, member),
@@ -56,7 +63,7 @@ export function journalsToRollBackTo(observed: Observations, group: Group, k: nu
   return chosen.map(({ member }) => member);
 }
 
-/** Returns what the member's node has reported under the name of exactly that life. */
+/** Returns the copy that the member's node has reported for exactly that incarnation. */
 export function reportedCopyOf(
   observed: Observations,
   { id }: Group,

@@ -1,9 +1,10 @@
 /**
- * The state machine of ecc mode: one map command after the other, in the order of the Raft log, the same on all nodes.
+ * This module is the state machine of ecc mode. It applies map commands one by one in Raft log order, identically on
+ * all nodes.
  *
- * I3: what a command was planned from is checked again here, one guard a case; a command that fails one has no effect, and is
- * recognised by the map being the same object afterwards. A new epoch always comes from {@link reconfigure}, which also
- * chooses who acts, and checks the group.
+ * I3: the state that a command was planned from is checked again here, with one guard per case. A command that fails a
+ * guard has no effect, which callers detect by getting the same map object back. Every new epoch comes from
+ * {@link reconfigure}, which also chooses the acting primaries and checks the group.
  */
 import { assert, assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
@@ -24,17 +25,17 @@ import {
 import { checkCode } from '../code-layout.js';
 import { type AttributedDeclaration, type MapCommand, SPARED } from './map-commands.js';
 
-/** How far a version floor is raised at a time: 16 million writes of one partition. */
+/** The amount by which a version floor is raised at a time: 16 million writes to one partition. */
 export const FLOOR_STEP = 2 ** 24;
-/** Versions are six bytes in a record. */
+/** The largest version floor. A version takes six bytes in a record. */
 export const MAX_VERSION_FLOOR = 2 ** 48 - 1;
 
 type CommandOf<Type extends MapCommand['type']> = Extract<MapCommand, { readonly type: Type }>;
 
 /**
- * The map after `command`; the same object if it has no effect.
+ * Returns the map after `command`, or the same object if the command has no effect.
  *
- * @param raftIndex of the command; names the attempt of a join
+ * @param raftIndex The command's Raft index, which identifies a join attempt.
  */
 export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex: number): ClusterMap {
   switch (command.type) {
@@ -193,7 +194,9 @@ function join(group: Group, { epoch, member, replaces }: CommandOf<'join'>, raft
   return withFormer({ ...group, joining }, formerWithout(group, member.nodeId));
 }
 
-/** I17: a place moves only while nobody is missing or learns, so that a move never meets a failure half-way. */
+/**
+ * I17: a shard position moves only while no node is missing or learning, so that a move never coincides with a failure.
+ */
 function beginMove(group: Group, command: CommandOf<'begin-move'>, k: number, raftIndex: number): Group {
   const { epoch, member, position } = command;
   const isOfAnotherEpoch = epoch !== group.epoch;
@@ -243,13 +246,16 @@ function learnerOf(
   return group.joining.find((learner) => sameMember(learner, member) && learner.joinIndex === joinIndex);
 }
 
-/** The positions whose primaries must declare a learner complete: its own at a data position, all at a parity position. */
+/**
+ * Returns the positions whose primaries must declare a learner complete: its own for a data position, and all for a
+ * parity position.
+ */
 export function positionsToDeclare(group: Group, k: number, learner: GroupMember): readonly number[] {
   const position = shardPositionOf(group, learner.nodeId);
   return position < k ? [position] : Array.from({ length: k }, (_, each) => each);
 }
 
-/** Whether the primary of `position` holds this attempt of `learner` to be complete in the group's epoch. */
+/** Returns whether the primary of `position` declares this attempt of `learner` complete in the group's epoch. */
 export function declares(
   declaration: AttributedDeclaration,
   group: Group,
@@ -304,7 +310,7 @@ function coldStart(map: ClusterMap, { epochs, members }: CommandOf<'cold-start'>
   };
 }
 
-/** Whether `members` names another process life for every node in sync. */
+/** Returns whether `members` names a different incarnation for every in-sync node. */
 export function isSucceeded(group: Group, members: readonly GroupMember[]): boolean {
   return group.inSync.every(({ nodeId, incarnation }) =>
     members.some((member) => member.nodeId === nodeId && member.incarnation !== incarnation),
@@ -372,7 +378,10 @@ function filled(k: number, index: number): readonly number[] {
   return Array.from({ length: k }, () => index);
 }
 
-/** A new epoch. Of `inSync`, who is no holder is left out. A move ends where somebody is missing (I17). */
+/**
+ * Starts a new epoch. Members of `inSync` that are not holders are dropped. A move is aborted if any holder is missing
+ * (I17).
+ */
 function reconfigure(group: Group, k: number, changed: Partial<Group>): Group {
   const next = { ...group, ...changed, epoch: group.epoch + 1 };
   const inSync = byPosition(
@@ -392,12 +401,14 @@ function byPosition<Member extends GroupMember>(group: Group, members: readonly 
 }
 
 /**
- * Who leads in place of a data holder that is out of sync (docs/internals/replication.md). Chosen when the holder or the acting node leaves,
- * kept until the holder is back, so that a partition changes hands no oftener than it must.
+ * Chooses the acting primary for each data holder that is out of sync (docs/internals/replication.md). The choice is
+ * made when the holder or the acting node leaves, and is kept until the holder is back, so that a partition changes its
+ * primary no more often than necessary.
  *
- * `acting` for the holders and in-sync set of `group`, given who was acting before: null where the holder leads; whoever is
- * acting and in sync stays; the others are replaced by the in-sync parity holder with the fewest such roles, of these the one at
- * the lowest position. Null as well where no parity holder is in sync, which only a loss can bring about.
+ * Returns `acting` for the holders and in-sync set of `group`, given the previous acting nodes. An entry is null where
+ * the holder is primary. An acting node that is still in sync stays. Any other is replaced by the in-sync parity holder
+ * with the fewest such roles, with ties going to the lowest position. An entry is also null if no parity holder is in
+ * sync, which only a loss can cause.
  */
 function chooseActing(group: Omit<Group, 'epoch'>, k: number): readonly (NodeId | null)[] {
   const isInSync = (nodeId: NodeId): boolean => group.inSync.some((member) => member.nodeId === nodeId);
@@ -421,7 +432,7 @@ function chooseActing(group: Omit<Group, 'epoch'>, k: number): readonly (NodeId 
   });
 }
 
-/** Throws InvariantViolation unless the group is as its fields say (cluster-map.ts). */
+/** Throws InvariantViolation unless the group satisfies the invariants documented at its fields (cluster-map.ts). */
 function assertGroup(group: Group, k: number): void {
   const { holders, inSync, joining, acting } = group;
   const nodes = [...inSync, ...joining].map(({ nodeId }) => nodeId);

@@ -1,72 +1,93 @@
 /**
- * The cluster map of ecc mode: the state of the Raft state machine there (docs/internals/replication.md). Groups of holders, each with one
- * epoch and one in-sync set; who is primary, backup or learner of a partition follows from it by the functions below, equal on
- * all nodes at equal map index. Changed only by map commands (map-commands.ts).
+ * This module defines the cluster map, which is the state of the Raft state machine in ecc mode
+ * (docs/internals/replication.md). The map consists of groups of holders, each with one epoch and one in-sync set. The
+ * functions below derive each partition's primary, replicas and learners from it, identically on all nodes at the same
+ * map index. Only map commands change it (map-commands.ts).
  *
- * A node is in or out of a group as a whole. Positions 0..k-1 of a group are data positions, each of which is a partition;
- * positions k..n-1 are parity positions, whose holders are members of all k partitions.
+ * A node is in or out of a group as a whole. Positions 0..k-1 of a group are data positions, each of which is a
+ * partition. Positions k..n-1 are parity positions, whose holders are members of all k partitions.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 
-/** One process life of a node. */
+/** One incarnation of a node. */
 export interface GroupMember {
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
 }
 
 export interface JoiningMember extends GroupMember {
-  /** Raft index of the join command: tells one attempt from the next. */
+  /** The Raft index of the join command, which distinguishes one attempt from the next. */
   readonly joinIndex: number;
-  /** Of a newcomer, to whom the place moves (I17): the position that another node still holds. */
+  /** For a newcomer to which a shard position moves (I17), the position that another node still holds. */
   readonly takes?: number;
 }
 
 export interface Group {
-  /** Its place in `ClusterMap.groups`. */
+  /** The group's index in `ClusterMap.groups`. */
   readonly id: number;
-  /** n nodes by position. Places change hands by moves (move-plan.ts), and where a holder is gone for good (replacement-plan.ts). */
+  /**
+   * The n nodes, by position. A position changes its holder through a move (move-plan.ts), or when the holder is
+   * permanently gone (replacement-plan.ts).
+   */
   readonly holders: readonly NodeId[];
-  /** Number of the configuration, from 1; grows by one with every change of `inSync`, `acting` or `lossGeneration`. */
+  /**
+   * The configuration number, from 1. It increases by one with every change of `inSync`, `acting` or `lossGeneration`.
+   */
   readonly epoch: number;
-  /** At least k, except after a declared loss, until learners have come in sync. Each is a holder; a node is listed once. Ascending by position. */
+  /**
+   * The in-sync members in position order. Each is a holder, and no node is listed twice. There are at least k, except
+   * after a declared loss until learners have caught up.
+   */
   readonly inSync: readonly GroupMember[];
-  /** Who learns: holders that are out of sync, ascending by position, or one newcomer while all are in sync. */
+  /** The learners: either out-of-sync holders in position order, or one newcomer while all holders are in sync. */
   readonly joining: readonly JoiningMember[];
-  /** By data position: who leads in place of a holder that is out of sync, an in-sync parity holder; null: the holder leads. */
+  /**
+   * For each data position, the in-sync parity holder that acts as primary for an out-of-sync holder, or null if the
+   * holder is primary.
+   */
   readonly acting: readonly (NodeId | null)[];
-  /** Counts the losses of data. */
+  /** The number of data losses so far. */
   readonly lossGeneration: number;
-  /** What the last losses were, until somebody has acknowledged them. */
+  /** The kind of the latest losses, until an operator acknowledges them. */
   readonly loss: LossNotice;
   /**
-   * By data position: its log begins behind this index, which is 0 at first, and the versionFloor of the time when the partition last began
-   * empty. Whatever a node holds of the partition under another beginning is of what was lost.
+   * For each data position, the index after which its log begins. It is initially 0, and later the versionFloor at the
+   * time the partition last restarted empty. Anything that a node holds of the partition under a different start
+   * belongs to the lost data.
    */
   readonly logStarts: readonly number[];
-  /** No log of the group goes to this index; raised ahead of every log that nears it, never lowered. Above all logStarts. */
+  /**
+   * An index that no log of the group reaches. It is raised ahead of any log that approaches it, is never lowered, and
+   * exceeds all logStarts.
+   */
   readonly versionFloor: number;
-  /** How often it has gone back to what its disks had (I32); left out: never. */
+  /** The number of times the group has rolled back to its disks (I32). It is omitted if the group never has. */
   readonly undone?: number;
   /**
-   * Lives that are no longer in sync and whose disks still have every committed entry. No primary commits anything new while there
-   * is one (I35). Each belongs to a different holder. The field is left out when there are none.
+   * The incarnations that are no longer in sync but whose disks still have every committed entry. No primary commits
+   * anything new while there is one (I35). Each belongs to a different holder. The field is omitted when there are
+   * none.
    */
   readonly former?: readonly GroupMember[];
 }
 
 /**
- * `none`: all is acknowledged. `began-empty`: every process that held data of the group was gone, and it began anew (cold start).
- * `declared`: a person, or --on-loss reset, gave up what too few survivors could tell. `undone`: more than m processes ended at once, and the group went
- * back to what they had flushed. The graver one stands until acknowledged. Their places here are on disk.
+ * The kinds of unacknowledged loss. The more severe one stands until it is acknowledged. Their indexes in this list are
+ * stored on disk.
+ *
+ * - `none`: every loss is acknowledged.
+ * - `began-empty`: every process that held data of the group was gone, and the group restarted empty (cold start).
+ * - `declared`: an operator, or --on-loss reset, abandoned the data that too few survivors could provide.
+ * - `undone`: more than m processes died at the same time, and the group rolled back to what they had flushed.
  */
 export const LOSS_NOTICES = ['none', 'began-empty', 'declared', 'undone'] as const;
 export type LossNotice = (typeof LOSS_NOTICES)[number];
 
 export interface ClusterMap {
-  /** Data and parity positions of a group; 0 until the groups are created. */
+  /** The numbers of data and parity positions in a group; 0 until the groups are created. */
   readonly k: number;
   readonly m: number;
-  /** Empty until created; then never fewer or more. */
+  /** The groups. The list is empty until they are created, and its length never changes afterwards. */
   readonly groups: readonly Group[];
 }
 
@@ -75,7 +96,7 @@ export const EMPTY_MAP: ClusterMap = { k: 0, m: 0, groups: [] };
 /** A partition: the slots of one data position of one group. */
 export interface PartitionName {
   readonly group: number;
-  /** 0..k-1 */
+  /** The data position, 0..k-1. */
   readonly position: number;
 }
 
@@ -97,30 +118,36 @@ export function isFormer(group: Group, member: GroupMember): boolean {
   return group.former?.some((other) => sameMember(other, member)) === true;
 }
 
-/** The former members that left to shut down. The others were replaced by heirs, so their nodes are in sync. */
+/** The former members that left to shut down. The others were replaced by successors, so their nodes are in sync. */
 export function departedMembers(group: Group): readonly GroupMember[] {
   return group.former?.filter(({ nodeId }) => inSyncMember(group, nodeId) === undefined) ?? [];
 }
 
-/** The position that the node holds, or learns for as a newcomer; -1: it has no part in the group. */
+/** Returns the position that the node holds or is learning as a newcomer, or -1 if it has no part in the group. */
 export function shardPositionOf({ holders, joining }: Pick<Group, 'holders' | 'joining'>, nodeId: NodeId): number {
   const held = holders.indexOf(nodeId);
   return held >= 0 ? held : (joining.find((learner) => learner.nodeId === nodeId)?.takes ?? -1);
 }
 
-/** The in-sync parity holders and, if it is in sync, the holder of the position; data holder first, then by position. */
+/**
+ * Returns the members of a partition: the position's holder if it is in sync, followed by the in-sync parity holders in
+ * position order.
+ */
 export function membersOf(group: Group, k: number, position: number): readonly GroupMember[] {
   const holder = inSyncMember(group, group.holders[position]);
   const parity = group.inSync.filter(({ nodeId }) => group.holders.indexOf(nodeId) >= k);
   return holder === undefined ? parity : [holder, ...parity];
 }
 
-/** The holder if it is in sync, else the acting node; undefined when neither is. */
+/** Returns the position's holder if it is in sync, otherwise the acting node, or undefined if neither is in sync. */
 export function primaryOf(group: Group, position: number): GroupMember | undefined {
   return inSyncMember(group, group.holders[position]) ?? inSyncMember(group, group.acting[position] ?? undefined);
 }
 
-/** For a data position its own partition is learnt, for a parity position all of them. */
+/**
+ * Returns the learners of a partition. A learner at a data position learns its own partition, and one at a parity
+ * position learns all.
+ */
 export function learnersOf(group: Group, k: number, position: number): readonly JoiningMember[] {
   return group.joining.filter(({ nodeId }) => {
     const place = shardPositionOf(group, nodeId);
@@ -128,7 +155,7 @@ export function learnersOf(group: Group, k: number, position: number): readonly 
   });
 }
 
-/** How many members have to be up: k, or all that a declared loss has left. */
+/** Returns how many members must be up: k, or all that remain after a declared loss. */
 export function neededMembers(group: Group, k: number): number {
   return Math.min(k, group.inSync.length);
 }

@@ -1,4 +1,7 @@
-/** Learners that may come in sync: everybody whom it takes has declared them complete in the group's present epoch (docs/internals/replication.md, I6). */
+/**
+ * This module finds the learners that may be promoted: those that every relevant primary has declared complete in the
+ * group's current epoch (docs/internals/replication.md, I6).
+ */
 import { declares, positionsToDeclare } from './apply-map-command.js';
 import type { Group, GroupMember, JoiningMember } from './cluster-map.js';
 import type { AttributedDeclaration } from './map-commands.js';
@@ -6,11 +9,11 @@ import { lives, type Observations } from './observations.js';
 
 export interface CompleteLearner {
   readonly learner: JoiningMember;
-  /** One of each primary concerned. */
+  /** One declaration from each relevant primary. */
   readonly declarations: readonly AttributedDeclaration[];
 }
 
-/** Those that still heartbeat and whose attempt nobody holds for broken. */
+/** Returns the complete learners that still send heartbeats and whose attempt no node reports as broken. */
 export function completeLearners(group: Group, k: number, observed: Observations): readonly CompleteLearner[] {
   if (group.joining.length === 0) return [];
   const declared = declarationsFor(group, observed);
@@ -24,7 +27,7 @@ export function completeLearners(group: Group, k: number, observed: Observations
   });
 }
 
-/** Whether the learner, or one of those that it learns from, says that this attempt of it cannot succeed any more. */
+/** Returns whether the learner, or a member that it learns from, reports that this attempt can no longer succeed. */
 export function isBroken({ nodes }: Observations, group: Group, learner: JoiningMember): boolean {
   return [learner, ...group.inSync].some(({ nodeId, incarnation }) => {
     const node = nodes.get(nodeId);
@@ -35,7 +38,7 @@ export function isBroken({ nodes }: Observations, group: Group, learner: Joining
   });
 }
 
-/** What all nodes hold about learners of the group, each with who says so. */
+/** Returns all nodes' declarations about the group's learners, each attributed to its author. */
 function declarationsFor(group: Group, { nodes }: Observations): readonly AttributedDeclaration[] {
   return [...nodes.values()].flatMap(({ heartbeat }) => {
     const { nodeId, incarnation } = heartbeat;

@@ -1,8 +1,10 @@
 /**
- * When the map begins and ceases to list a former member (docs/internals/replication.md, I35). Pure.
+ * This module decides when the map starts and stops listing a former member (docs/internals/replication.md, I35). It is
+ * pure.
  *
- * A node that hands over before it shuts down is out of sync, but its image has every committed entry until the group is written to.
- * The list makes that known: primaries commit nothing new while it is not empty, so the first write has to clear it through Raft.
+ * A node that hands over before it shuts down is out of sync, but its image has every committed entry until the group
+ * is written to. The list records this: primaries commit nothing new while it is not empty, so the first write has to
+ * clear it through Raft.
  */
 import {
   departedMembers,
@@ -18,7 +20,7 @@ import type { MapCommand, Succession } from './map-commands.js';
 import { isSucceededBy, isTakenOut, lives, type Observations } from './observations.js';
 import { isOnDisk, reportedCopyOf } from '../loss/saved-copies.js';
 
-/** Returns the command that takes a member out which is alive and has asked to leave. */
+/** Returns the command that removes a live member that has asked to leave. */
 export function planDeparture({ id, epoch }: Group, observed: Observations, member: GroupMember): MapCommand {
   const { nodes, removing, clusterVersion } = observed;
   const keepsCopy =
@@ -28,7 +30,10 @@ export function planDeparture({ id, epoch }: Group, observed: Observations, memb
   return { type: 'remove', group: id, epoch, member, ...(keepsCopy && { keepsCopy }) };
 }
 
-/** Returns the former members after these successions. A life that has left only a shutdown image is listed (I36 a). */
+/**
+ * Returns the former members after these successions. An incarnation that has left only a shutdown image is listed (I36
+ * a).
+ */
 export function formerAfter(
   group: Group,
   observed: Observations,
@@ -44,7 +49,7 @@ export function formerAfter(
   });
 }
 
-/** Forgets all former members if a commit waits. Otherwise it forgets only those whose heirs no longer depend on the listing. */
+/** Forgets all former members if a commit waits. Otherwise it forgets only those whose successors no longer depend on the listing. */
 export function planForgetting(group: Group, k: number, observed: Observations): MapCommand | undefined {
   const { id, epoch, former } = group;
   if (former === undefined || !canDoWithoutFormer(group, k, observed)) return undefined;
@@ -69,7 +74,7 @@ export function departedThatMayReturn(group: Group, observed: Observations): rea
   return departedMembers(group).filter((member) => mayReturn(observed, group, member));
 }
 
-/** Whether the member is running, is only silent, or has left a whole copy on the disk of its node. */
+/** Returns whether the member is running, is only silent, or has left a complete copy on its node's disk. */
 export function mayReturn(observed: Observations, group: Group, member: GroupMember): boolean {
   const isOver = isSucceededBy(observed, member) && !isOnDisk(observed, group, member);
   return !isOver && !isTakenOut(observed, member.nodeId);

@@ -1,6 +1,7 @@
 /**
- * Who leaves when two live nodes do not hear each other (docs/internals/replication.md): Appends of one stay unacknowledged by the other
- * beyond linkTimeoutMs. The leader cannot see which end is sick, only which end has more broken links.
+ * This module decides which node leaves when two live nodes cannot reach each other (docs/internals/replication.md),
+ * that is, when one's Appends stay unacknowledged by the other beyond linkTimeoutMs. The leader cannot see which end is
+ * faulty, only which end has more broken links.
  */
 import type { NodeId } from '../../base/ids.js';
 import { inSyncMember, learnersOf, membersOf, primaryOf, type ClusterMap, type Group } from './cluster-map.js';
@@ -8,8 +9,8 @@ import type { GroupMember, JoiningMember } from './cluster-map.js';
 import { asksToLeave, isAlive, lives, primaryRoles, type Observations } from './observations.js';
 
 /**
- * A link counts as late after this share of the link timeout. The links of a sick node time out in different heartbeats, and the
- * first report alone would blame both of its ends equally.
+ * A link counts as late after this share of the link timeout. The links of a faulty node time out in different
+ * heartbeats, and the first report alone would blame both ends equally.
  */
 const LATE_SHARE = 0.5;
 
@@ -18,10 +19,12 @@ export type LinkVictim =
   | { readonly type: 'member'; readonly member: GroupMember };
 
 /**
- * Who is to leave `group` for its broken links: a learner first, then an end that has asked to leave (as after a disk failure), then the
- * end with the larger share of late links, on a tie the one that is primary of less, then the one at the higher position.
- * Undefined while no link that the group uses is broken, or its
- * epoch is so young that what is reported may be about the one before.
+ * Chooses the node that leaves `group` because of broken links. The order of preference is a learner, an end that has
+ * asked to leave (as after a disk failure), the end with the larger share of late links, the end that is primary for
+ * fewer partitions, and the end at the higher position.
+ *
+ * Returns undefined while no link that the group uses is broken, or while its epoch is so recent that reports may
+ * concern the previous one.
  */
 export function linkVictim(map: ClusterMap, group: Group, observed: Observations): LinkVictim | undefined {
   const isYoung =
@@ -51,7 +54,7 @@ export function linkVictim(map: ClusterMap, group: Group, observed: Observations
   return first === undefined ? undefined : { type: 'member', member: first.member };
 }
 
-/** Whether a link of the group at this node is reported broken, however young the epoch. */
+/** Returns whether one of the group's links at this node is reported broken, however recent the epoch is. */
 export function hasBrokenLink(group: Group, k: number, observed: Observations, nodeId: NodeId): boolean {
   return group.holders.some((other) => {
     const isPrimary = Array.from({ length: k }, (_, position) => primaryOf(group, position)?.nodeId).includes(other);
@@ -61,7 +64,7 @@ export function hasBrokenLink(group: Group, k: number, observed: Observations, n
 
 type Link = readonly [NodeId, NodeId];
 
-/** Each primary of the group with each other member and learner of its partitions. */
+/** Returns the links from each primary of the group to every other member and learner of its partitions. */
 function linksOf(group: Group, k: number): readonly Link[] {
   const links: Link[] = [];
   for (let position = 0; position < k; position++) {
@@ -74,7 +77,7 @@ function linksOf(group: Group, k: number): readonly Link[] {
   return links;
 }
 
-/** Every pair of nodes that has a link in some group, once. */
+/** Returns each pair of nodes that has a link in some group, without duplicates. */
 function uniqueLinks({ groups, k }: ClusterMap): readonly Link[] {
   const byEnds = new Map<string, Link>();
   for (const [a, b] of groups.flatMap((group) => linksOf(group, k))) {
@@ -84,7 +87,7 @@ function uniqueLinks({ groups, k }: ClusterMap): readonly Link[] {
   return [...byEnds.values()];
 }
 
-/** Whether there can be a broken link at all: mostly there is none, and nobody need go through the links. */
+/** Returns whether any link can be broken at all. Usually none is, and the links need not be examined. */
 function hasWaiter({ nodes, timings }: Observations): boolean {
   for (const { heartbeat } of nodes.values()) {
     if (heartbeat.unacknowledged.some(({ ageMs }) => ageMs > timings.linkTimeoutMs)) return true;
@@ -92,7 +95,7 @@ function hasWaiter({ nodes, timings }: Observations): boolean {
   return false;
 }
 
-/** Both ends are alive, and one of them waits for the other for too long. */
+/** Returns whether both ends are alive and one has waited too long for the other. */
 function isBroken(observed: Observations, a: NodeId, b: NodeId, shareOfTimeout = 1): boolean {
   if (!isAlive(observed, a) || !isAlive(observed, b)) return false;
   return waitsFor(observed, a, b, shareOfTimeout) || waitsFor(observed, b, a, shareOfTimeout);
@@ -106,7 +109,7 @@ function waitsFor({ nodes, timings }: Observations, from: NodeId, to: NodeId, sh
   return reported.some(({ nodeId, ageMs }) => nodeId === to && ageMs > limitMs * shareOfTimeout);
 }
 
-/** Of its links to live nodes, over all groups. */
+/** Returns the share of the node's links to live nodes that are late, over all groups. */
 function lateShare(observed: Observations, links: readonly Link[], nodeId: NodeId): number {
   const mine = links.filter(([a, b]) => (a === nodeId || b === nodeId) && isAlive(observed, a) && isAlive(observed, b));
   return mine.filter(([a, b]) => isBroken(observed, a, b, LATE_SHARE)).length / Math.max(1, mine.length);

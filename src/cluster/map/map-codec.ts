@@ -1,15 +1,18 @@
 /**
- * The cluster map and its commands as bytes: snapshots and entries of the Raft log. On disk and on the wire, so a change takes a
- * new format number. Integers are varints; a list is its length and its items.
+ * This module encodes the cluster map and its commands for snapshots and Raft log entries. The bytes are stored on disk
+ * and sent on the wire, so any change needs a new format number. Integers are varints; a list is its length followed by
+ * its items.
  *
  *   map     := format(1 byte) k m group*
  *   group   := holder* epoch member* (member joinIndex takes)* acting* lossGeneration loss(1 byte) logStart* versionFloor
  *   takes   := 0 (a holder learns) or position that a newcomer takes + 1; only in format 2
- *   acting  := 0 (nobody) or position of the acting node + 1
- *   loss    := place in LOSS_NOTICES
- * A map is written in format 1 unless a place moves, which happens from cluster version 2 on: releases before that know no other.
- * Format 3, from version 5 on, is format 2 with `undone` behind each group, and is written once there is any.
- * Format 4, from version 7 on, is format 3 with the list of former members behind that, and is written while there is any.
+ *   acting  := 0 (none) or position of the acting node + 1
+ *   loss    := index in LOSS_NOTICES
+ *
+ * A map is written in format 1 unless a shard position is moving, which is possible from cluster version 2 on; earlier
+ * releases read no other format. Format 3, from version 5 on, is format 2 with `undone` after each group, and is
+ * written once any group has it. Format 4, from version 7 on, is format 3 followed in each group by the list of former
+ * members, and is written while there are any.
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
@@ -82,7 +85,7 @@ function oldestFormatOf({ groups }: ClusterMap): number {
   return hasMoves ? FORMAT_WITH_MOVES : FORMAT;
 }
 
-/** Throws MalformedBytes. */
+/** Decodes a cluster map. Throws MalformedBytes on invalid input. */
 export function decodeMap(bytes: Uint8Array): ClusterMap {
   const reader = new ByteReader(bytes);
   const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_FORMER);
@@ -111,7 +114,7 @@ function kindOf(command: MapCommand): number {
   return KIND[command.type];
 }
 
-/** Throws MalformedBytes. */
+/** Decodes a map command. Throws MalformedBytes on invalid input. */
 export function decodeMapCommand(bytes: Uint8Array): MapCommand {
   const reader = new ByteReader(bytes);
   if (reader.uint8() !== ENTRY_KIND.map) throw new MalformedBytes('not a map command');
@@ -239,7 +242,7 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
   }
 }
 
-/** Fields are read in the order in which they stand here, which is the order in which they were written. */
+/** Reads a command. The fields are read in source order, which must match the order in which they were written. */
 function readCommand(reader: ByteReader): MapCommand {
   const kind = reader.uint8();
   const group = (): number => reader.varint();

@@ -1,13 +1,17 @@
 /**
- * Commands that change the cluster map, planned by the Raft leader (map-planner.ts) and carried by Raft.
+ * This module defines the commands that change the cluster map. The Raft leader plans them (map-planner.ts), and Raft
+ * replicates them.
  *
- * I3: every command carries the epochs, incarnations and join indexes that it was planned from; they are checked again when it is
- * applied, and if any differs it has no effect.
+ * I3: every command carries the epochs, incarnations and join indexes that it was planned from. They are checked again
+ * when it is applied, and if any differs, the command has no effect.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import type { GroupMember } from './cluster-map.js';
 
-/** `by`, primary of `position` in `epoch`, holds a learner to be complete (docs/internals/replication.md, I6). */
+/**
+ * A statement by the primary of `position` in `epoch` (`by`, once attributed) that a learner is complete
+ * (docs/internals/replication.md, I6).
+ */
 export interface Declaration {
   readonly group: number;
   readonly position: number;
@@ -20,27 +24,35 @@ export interface AttributedDeclaration extends Declaration {
   readonly by: GroupMember;
 }
 
-/** `heir`, a newer life of the node of `member`, has all that this one held of a group. */
+/**
+ * States that `heir`, a newer incarnation of the node of `member`, has everything that the member held of a group.
+ */
 export interface Succession {
   readonly member: GroupMember;
   readonly heir: Incarnation;
 }
 
-/** In a cold start, for the epoch of a group that does not begin empty: enough of it is on disks. From cluster version 5 on. */
+/**
+ * In a cold start, this replaces the epoch of a group that does not restart empty because enough of it is on disk. It
+ * is used from cluster version 5 on.
+ */
 export const SPARED = 0;
 
 export type MapCommand =
-  /** The first of a cluster: all members in sync, epoch 1. Without effect when there are groups. */
+  /**
+   * The first command of a cluster. It creates the groups in epoch 1 with all members in sync, and has no effect if
+   * groups exist.
+   */
   | {
       readonly type: 'create-groups';
       readonly k: number;
       readonly m: number;
-      /** Holders of each group, n of them. */
+      /** The n holders of each group. */
       readonly groups: readonly (readonly NodeId[])[];
-      /** The process life of every holder. */
+      /** The incarnation of every holder. */
       readonly members: readonly GroupMember[];
     }
-  /** `member` leaves the in-sync set: a new epoch. Never leaves fewer than k in sync. */
+  /** Removes `member` from the in-sync set and starts a new epoch. Never leaves fewer than k members in sync. */
   | {
       readonly type: 'remove';
       readonly group: number;
@@ -49,27 +61,28 @@ export type MapCommand =
       /** The member leaves to shut down, and is listed as a former member (I35). From cluster version 7 on. */
       readonly keepsCopy?: true;
     }
-  /** These former members are no longer listed (I35). The epoch stays. From cluster version 7 on. */
+  /** Removes these former members from the list (I35). The epoch is unchanged. Requires cluster version 7. */
   | {
       readonly type: 'forget-former';
       readonly group: number;
       readonly epoch: number;
       readonly members: readonly GroupMember[];
     }
-  /** A new epoch with the same members: the answer to letting go when none may leave. */
+  /** Starts a new epoch with the same members. It is used when a member has let go but none may be removed. */
   | { readonly type: 'renew'; readonly group: number; readonly epoch: number }
-  /** `member` begins to learn, in place of an earlier attempt of its node. No new epoch. */
+  /** Makes `member` a learner, replacing any earlier attempt by its node. The epoch is unchanged. */
   | {
       readonly type: 'join';
       readonly group: number;
       readonly epoch: number;
       readonly member: GroupMember;
-      /** joinIndex of the attempt of that node that it replaces; 0: there is none. */
+      /** The joinIndex of the node's earlier attempt that this one replaces, or 0 if there is none. */
       readonly replaces: number;
     }
   /**
-   * The place at `position` begins to move to `member`, which has none in the group: it learns while the holder stays in sync, and takes
-   * its place with its promotion. Only while all are in sync and nobody learns. No new epoch.
+   * Starts moving the shard position `position` to `member`, which has none in the group. It is a learner while the
+   * holder stays in sync, and takes over the position when promoted. Applies only while all holders are in sync and
+   * there is no learner. The epoch is unchanged.
    */
   | {
       readonly type: 'begin-move';
@@ -78,7 +91,7 @@ export type MapCommand =
       readonly position: number;
       readonly member: GroupMember;
     }
-  /** A learner is given up. No new epoch. */
+  /** Abandons a learner. The epoch is unchanged. */
   | {
       readonly type: 'stop-joining';
       readonly group: number;
@@ -86,8 +99,8 @@ export type MapCommand =
       readonly joinIndex: number;
     }
   /**
-   * A learner that all primaries concerned have declared complete in this epoch comes in sync: a new epoch. If it is a newcomer, whose
-   * place it takes leaves in the same step.
+   * Promotes a learner that all relevant primaries have declared complete in this epoch, and starts a new epoch. If the
+   * learner is a newcomer, the holder that it replaces leaves in the same step.
    */
   | {
       readonly type: 'promote';
@@ -99,28 +112,34 @@ export type MapCommand =
     }
   | { readonly type: 'raise-floor'; readonly group: number; readonly versionFloor: number }
   /**
-   * Every in-sync incarnation of every group has been succeeded by a newer one of its node: all groups begin empty, all
-   * members in sync, under a new epoch, with lossGeneration + 1, behind the version floor.
+   * Applies when every in-sync incarnation of every group has been succeeded by a newer one of its node. All groups
+   * restart empty above the version floor, with all members in sync, a new epoch and lossGeneration + 1.
    */
   | {
       readonly type: 'cold-start';
-      /** By group; or SPARED. */
+      /** The epoch of each group, or SPARED. */
       readonly epochs: readonly number[];
       readonly members: readonly GroupMember[];
     }
-  /** I29: heirs are in sync in the place of members, in the same roles: a new epoch. From cluster version 5 on. */
+  /**
+   * I29: successors replace members in the in-sync set, in the same roles and in a new epoch. Requires cluster version
+   * 5.
+   */
   | {
       readonly type: 'resume';
       readonly group: number;
       readonly epoch: number;
       /** From cluster version 7 on, a departed member may be succeeded as well (I35). */
       readonly successions: readonly Succession[];
-      /** The former members afterwards, each of which is in sync or listed before. Left out: the list stays. From cluster version 7 on. */
+      /**
+       * The former members afterwards, each of which was in sync or listed before. If it is omitted, the list is
+       * unchanged. It is used from cluster version 7 on.
+       */
       readonly former?: readonly GroupMember[];
     }
   /**
-   * I32: heirs whose journals lack the last moments are the only ones in sync, with lossGeneration + 1. Whoever else was is out, alive or not.
-   * From cluster version 5 on.
+   * I32: successors whose journals lack the latest writes become the only in-sync members, with lossGeneration + 1. All
+   * other members are removed, even if alive. Requires cluster version 5.
    */
   | {
       readonly type: 'undo';
@@ -129,11 +148,13 @@ export type MapCommand =
       readonly successions: readonly Succession[];
     }
   /**
-   * A loss is declared: too few of those in sync can come back for anything to be rebuilt from them, or, with all of them among the
-   * `survivors`, something that they hold is damaged beyond that. A new epoch with
-   * lossGeneration + 1, in which `survivors` stay with what they hold. The others are out, and whoever was learning begins again. A
-   * data position whose holder is lost gets an acting primary among the surviving parity holders, who know its index; where there
-   * is none it begins empty at `beginners`, the living process of its holder, behind the version floor.
+   * Declares a loss. Either too few in-sync members can return to rebuild anything, or all of them are among the
+   * `survivors` but some of their data is damaged beyond repair.
+   *
+   * Starts a new epoch with lossGeneration + 1, in which `survivors` keep their data. The other members are removed,
+   * and learners start over. A data position whose holder is lost gets an acting primary among the surviving parity
+   * holders, which have its index. If there is none, the position restarts empty above the version floor at
+   * `beginners`, the live process of its holder.
    */
   | {
       readonly type: 'accept-loss';
@@ -143,9 +164,10 @@ export type MapCommand =
       readonly beginners: readonly GroupMember[];
     }
   /**
-   * `by`, who has none in the group, gets the place of `holder`, which was taken out of the cluster or is away for too long. Only while that one is neither in sync nor
-   * joining: nobody leads or backs anything by that place then, so no configuration changes, and there is no new epoch. `by` then joins
-   * like a holder that comes back with nothing.
+   * Gives the shard position of `holder`, which was removed from the cluster or has been down for too long, to `by`,
+   * which has none in the group. Applies only while `holder` is neither in sync nor joining. The position then has no
+   * primary or replica role, so the configuration and the epoch are unchanged. `by` then joins like a holder that
+   * returns empty.
    */
   | {
       readonly type: 'replace-holder';
@@ -154,5 +176,5 @@ export type MapCommand =
       readonly holder: NodeId;
       readonly by: NodeId;
     }
-  /** Somebody has taken note of the losses of a group up to this generation. No new epoch. */
+  /** An operator has acknowledged the group's losses up to this generation. The epoch is unchanged. */
   | { readonly type: 'acknowledge-loss'; readonly group: number; readonly lossGeneration: number };

@@ -1,14 +1,18 @@
 /**
- * Which change of the map comes next (docs/internals/replication.md). Pure: the map and what the Raft leader has observed in, one command or
- * none out. It is proposed through Raft, and its group is planned anew after it has been applied; a second proposal of the same
- * command has no effect (I3).
+ * This module plans the next change to the map (docs/internals/replication.md). It is pure: it takes the map and the
+ * Raft leader's observations, and returns at most one command per group. The command is proposed through Raft, and its
+ * group is planned again after it has been applied. A second proposal of the same command has no effect (I3).
  *
- * Within a group the order is: lives go on from disks, a loss is declared, who is gone leaves, letting go is answered, former members are forgotten, broken links are taken apart, who is
- * about to stop leaves, learners that are gone are given up, the version floor is raised, others get the places of those who are
- * gone for good, and who is back begins to learn. Learners that are complete come in sync, few at a time, when nothing else is under way,
- * nothing has changed for a moment ({@link isCalm}) and nobody has just been asked to let go ({@link groupsToBeLetGo}). A change that takes a partition from a
- * primary which lives waits for its letting go (planned-hand-over.ts).
- * I4(c): a primary is only taken out once its lease is over or it has let go, see {@link mayLeave}.
+ * Within a group, the order of priority is: resume incarnations from disk, declare a loss, remove members that are
+ * gone, respond to a primary that has relinquished the group, forget former members, resolve broken links, remove
+ * members that are about to stop, drop learners that are gone, raise the version floor, reassign the positions of
+ * permanently lost holders, and admit returning nodes as learners.
+ *
+ * Complete learners are promoted a few at a time, when nothing else is in progress, nothing has changed for a moment
+ * ({@link isCalm}) and no primary has just been asked to relinquish a group ({@link groupsToBeLetGo}). A change that
+ * takes a partition from a live primary waits for its graceful handover (planned-hand-over.ts).
+ *
+ * I4(c): a primary is removed only once its lease has expired or it has relinquished the group; see {@link mayLeave}.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import { applyMapCommand, FLOOR_STEP, isSucceeded, MAX_VERSION_FLOOR } from './apply-map-command.js';
@@ -59,18 +63,30 @@ import { mayGoOnFromDisks, planResume, planUndo, primariesToDisplace } from '../
 import { successorOf } from '../loss/saved-copies.js';
 import { inZoneOrder } from '../placement/zones.js';
 
-/** A floor is raised when a log is so near: as many writes as a partition can take while the command goes through Raft. */
+/**
+ * A floor is raised when a log comes this close to it. The margin is the number of writes that a partition can accept
+ * while the command goes through Raft.
+ */
 const FLOOR_MARGIN = 2 ** 20;
 
-/** As many times as a silence is borne: for so long nobody new has to come before the groups are made without a founder. */
+/**
+ * How long no new node must have appeared before the groups are created without a founder, in multiples of the
+ * heartbeat timeout.
+ */
 const FOUNDING_PATIENCE = 10;
 
-/** So many times as many places as it begins with must fit a node: then less than a twentieth of its cap is held back for them. */
+/**
+ * A node must have capacity for this many times its initial number of shard positions. Less than a twentieth of its
+ * memory limit is then reserved for them.
+ */
 const ROOM_FOR_EACH_PLACE = 16;
 
 const NONE: ReadonlySet<number> = new Set();
 
-/** The changes that are due, each of another group or one of all. @param inProgress groups that are about to change: they are left alone */
+/**
+ * Returns the changes that are due: each for a different group, or a single one for all groups.
+ * @param inProgress The groups that are about to change, which are skipped.
+ */
 export function planMapChanges(map: ClusterMap, observed: Observations, inProgress = NONE): readonly MapCommand[] {
   if (map.groups.length === 0) return listOf(planCreation(observed));
   const coldStart = planColdStart(map, observed);
@@ -85,7 +101,10 @@ export function planMapChanges(map: ClusterMap, observed: Observations, inProgre
   return promotions.length > 0 ? promotions.slice(0, maxConcurrentGroups(map)) : planMoves(map, observed);
 }
 
-/** Moves that may go on side by side: each is planned on the map that has those before it, and so shares no node with them. */
+/**
+ * Plans moves that can run concurrently. Each is planned on a map that includes the earlier ones, and so shares no node
+ * with them.
+ */
 function planMoves(map: ClusterMap, observed: Observations): readonly MapCommand[] {
   const moves: MapCommand[] = [];
   for (let next = map; moves.length < maxConcurrentGroups(map);) {
@@ -97,7 +116,9 @@ function planMoves(map: ClusterMap, observed: Observations): readonly MapCommand
   return moves;
 }
 
-/** Live primaries that are to leave a group: what the leader asks for in its answers to heartbeats. */
+/**
+ * Returns the live primaries that must leave a group. The leader asks them to relinquish it in its heartbeat replies.
+ */
 export function planLetGo(
   map: ClusterMap,
   observed: Observations,
@@ -116,7 +137,10 @@ export function planLetGo(
   });
 }
 
-/** Over all founders, who are waited for a little: who comes later holds nothing at first. */
+/**
+ * Plans the creation of the groups across all founders, which are awaited briefly. A node that comes later initially
+ * holds nothing.
+ */
 function planCreation(observed: Observations): MapCommand | undefined {
   const { k, m } = observed.code;
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
@@ -131,13 +155,19 @@ function planCreation(observed: Observations): MapCommand | undefined {
   };
 }
 
-/** Each place has memory held back for it: under small caps few places leave more room for values. */
+/**
+ * Returns the number of groups per node. Each shard position reserves memory, so under small limits fewer positions
+ * leave more for values.
+ */
 function groupsPerNode({ nodes, groupsPerNode: most }: Observations, nodeIds: readonly NodeId[], n: number): number {
   const room = Math.min(...nodeIds.map((nodeId) => nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0));
   return Math.max(1, Math.min(most, Math.floor(room / (ROOM_FOR_EACH_PLACE * n))));
 }
 
-/** Or may say yet how many places it has room for, which nodes of release 0.1.0 never do. */
+/**
+ * Returns whether another founder may still appear, or may still report its shard capacity, which nodes of release
+ * 0.1.0 never do.
+ */
 function mayMoreCome(observed: Observations): boolean {
   const { nowMs, leadsSinceMs, awakeSinceMs, nodes, members, timings } = observed;
   const hasCome = (nodeId: NodeId): boolean => {
@@ -191,7 +221,10 @@ function planGroupChange(
   );
 }
 
-/** Who has not heartbeat for too long, or has been succeeded by a newer life of its node, leaves. */
+/**
+ * Plans the removal of a member that has sent no heartbeat for too long, or has been superseded by a newer incarnation
+ * of its node.
+ */
 function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const remain = group.inSync.filter((member) => remains(observed, member));
   // With fewer than k alive nothing can be served anyway: all stay, so that those who come back need not learn.
@@ -205,8 +238,9 @@ function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): M
 }
 
 /**
- * Letting go is always answered by a new epoch; so is not having let go when asked, once the lease is over. Without the member, or
- * with the learner that it acted for, if that is why it was asked; with the same members otherwise.
+ * Plans the new epoch that always follows when a member has relinquished the group, or has failed to do so and its
+ * lease has expired. The epoch removes the member, or promotes the learner that it acted for, if that is why it was
+ * asked. Otherwise it keeps the same members.
  */
 function planAnswer(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const waiting = group.inSync.find(
@@ -239,13 +273,16 @@ function planLinkRepair(map: ClusterMap, group: Group, observed: Observations): 
   return { type: 'remove', group: group.id, epoch: group.epoch, member };
 }
 
-/** A backup that is about to stop leaves at once. A primary lets go first, which {@link planAnswer} answers. */
+/**
+ * Plans the immediate removal of a replica that is about to stop. A primary first relinquishes the group, which
+ * {@link planAnswer} handles.
+ */
 function planLeave(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const member = leavingMembers(map, group, observed).find((other) => primaryRoles(group, map.k, other) === 0);
   return member === undefined ? undefined : planDeparture(group, observed, member);
 }
 
-/** Whom broken links put out of the group, if k members remain without it. */
+/** Returns the member to remove because of broken links, provided that k members remain without it. */
 function troubledMember(map: ClusterMap, group: Group, observed: Observations): GroupMember | undefined {
   const victim = linkVictim(map, group, observed);
   if (victim?.type !== 'member') return undefined;
@@ -257,8 +294,8 @@ function troubledMember(map: ClusterMap, group: Group, observed: Observations): 
 }
 
 /**
- * A learner comes in sync when every primary concerned has declared it complete in this epoch, it still heartbeats, and who acts for it
- * has let go.
+ * Plans the promotion of a learner once every relevant primary has declared it complete in this epoch, it still sends
+ * heartbeats, and the primary that acts for it has relinquished the partition.
  */
 function planPromotion({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const complete = completeLearners(group, k, observed);
@@ -281,13 +318,16 @@ function planStop(group: Group, observed: Observations): MapCommand | undefined 
   return gone === undefined ? undefined : stopJoining(group, gone);
 }
 
-/** The newcomer has died or failed, or its own places are to move to others. */
+/** Returns whether a move must be aborted because the newcomer has died or failed, or is itself being drained. */
 function isMoveOver(observed: Observations, group: Group, learner: JoiningMember): boolean {
   if (observed.emptying.has(learner.nodeId) || isSucceededBy(observed, learner)) return true;
   return isBroken(observed, group, learner);
 }
 
-/** It is about to stop, or has too little memory for its part and says that it will try again later. */
+/**
+ * Returns whether the member is about to stop, or has too little memory for its part and reports that it will retry
+ * later.
+ */
 function isToStayOut(observed: Observations, member: GroupMember): boolean {
   const node = observed.nodes.get(member.nodeId);
   const isPaused = node?.incarnation === member.incarnation && node.heartbeat.refillPaused;
@@ -298,7 +338,7 @@ function stopJoining(group: Group, learner: GroupMember & { readonly joinIndex: 
   return { type: 'stop-joining', group: group.id, member: plainMember(learner), joinIndex: learner.joinIndex };
 }
 
-/** By group, of all logs that anybody is primary of. */
+/** Returns the largest index of each group, over all logs that have a primary. */
 function largestIndexes({ nodes }: Observations): ReadonlyMap<number, number> {
   const largest = new Map<number, number>();
   for (const { heartbeat } of nodes.values()) {
@@ -322,8 +362,9 @@ function planFloor(group: Group, indexes: ReadonlyMap<number, number>): MapComma
 }
 
 /**
- * Holders that heartbeat, are to stay, and have no part in the group, or say that their attempt to learn has failed. One that has not applied
- * the map yet would not know its primaries either, and be given up for broken links; each such change would keep it behind for longer.
+ * Plans a join for a holder that sends heartbeats, is not leaving, and either has no part in the group or reports that
+ * its attempt to learn has failed. A node that has not applied the map yet is skipped: it would not know its primaries
+ * and would be dropped for broken links, and each such change would keep it behind for longer.
  */
 function planJoin({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   return firstOf(group.holders, (nodeId) => {
@@ -346,7 +387,7 @@ function knowsMap({ nodes, mapIndex }: Observations, nodeId: NodeId): boolean {
   return (nodes.get(nodeId)?.heartbeat.mapIndex ?? 0) >= mapIndex;
 }
 
-/** The present process lives of these nodes, those that heartbeat. */
+/** Returns the current incarnations of those of the given nodes that send heartbeats. */
 function livingMembers(observed: Observations, nodeIds: readonly NodeId[]): readonly GroupMember[] {
   return nodeIds.flatMap((nodeId) => {
     const incarnation: Incarnation | undefined = observed.nodes.get(nodeId)?.incarnation;

@@ -1,11 +1,14 @@
-/** The cluster map as it is told to people and programs: positions with their roles and states spelled out. Pure. */
+/**
+ * This module renders the cluster map for operators and clients, with the role and state of each position spelled out.
+ * It is pure.
+ */
 import { inSyncMember, primaryOf, type ClusterMap, type Group } from './cluster-map.js';
 
 export interface MapReport {
-  /** Data and parity positions of a group; 0 until the groups have been created. */
+  /** The numbers of data and parity positions in a group; 0 until the groups have been created. */
   readonly k: number;
   readonly m: number;
-  /** Raft index up to which the map has been applied. */
+  /** The Raft index up to which the map has been applied. */
   readonly mapIndex: number;
   readonly groups: readonly GroupReport[];
 }
@@ -14,22 +17,22 @@ export interface GroupReport {
   readonly id: number;
   readonly epoch: number;
   readonly lossGeneration: number;
-  /** Of LOSS_NOTICES: what nobody has acknowledged yet. */
+  /** The unacknowledged loss, one of LOSS_NOTICES. */
   readonly loss: string;
-  /** k data positions, then m parity positions. */
+  /** The k data positions, followed by the m parity positions. */
   readonly positions: readonly PositionReport[];
 }
 
 export interface PositionReport {
   readonly position: number;
-  /** data or parity */
+  /** Either "data" or "parity". */
   readonly role: string;
   readonly holder: string;
-  /** in-sync, joining or out */
+  /** One of "in-sync", "joining" and "out". */
   readonly state: string;
-  /** Of the process life that is in sync or joining; 0 when out. */
+  /** The incarnation that is in sync or joining; 0 if the holder is out. */
   readonly incarnation: number;
-  /** Node id of the partition's primary; empty at parity positions, and while nobody leads. */
+  /** The node id of the partition's primary. It is empty at parity positions and while there is no primary. */
   readonly primary: string;
 }
 

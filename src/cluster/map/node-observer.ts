@@ -1,6 +1,7 @@
 /**
- * The Raft leader's view of the nodes, from their heartbeats: what the planner looks at, and the answers with their leases. One
- * for each time of leading, begun when the leader knows that it leads.
+ * This module builds the Raft leader's view of the nodes from their heartbeats. It supplies the planner's observations,
+ * and the heartbeat replies with their leases. A new observer is created for each term of leadership, when the node
+ * learns that it is the leader.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../../base/adaptive-timeout.js';
@@ -38,32 +39,40 @@ import {
   restlessGroups,
 } from '../placement/planned-hand-over.js';
 
-/** Earlier lives of one node that are remembered, so that a heartbeat of theirs that was long under way counts for nothing. */
+/**
+ * The number of earlier incarnations remembered per node, so that a long-delayed heartbeat from one of them is ignored.
+ */
 const MAX_EARLIER_LIVES = 16;
 
-/** Of the time between two heartbeats of a node: so long answers go by one outlook, unless there is news. Few nodes heartbeat no more often. */
+/**
+ * The share of the heartbeat interval for which replies reuse one outlook, unless something changes. In a small
+ * cluster, heartbeats arrive no more often than that.
+ */
 const OUTLOOK_SHARE = 0.2;
 
-/** Of which many are restless. */
+/** The planning budget in groups per millisecond, assuming that many of them need attention. */
 const GROUPS_A_MILLISECOND = 50;
 
-/** How long it is remembered that a node was late. */
+/** How long the leader remembers that a node was late. */
 const REMEMBERED_MS = 60_000;
 
 export interface NodeObserverDeps {
   readonly timings: EccTimings;
   readonly code: Code;
-  /** Of a new cluster. */
+  /** The number of groups per node for a new cluster. */
   readonly groupsPerNode: number;
   readonly leadsSinceMs: number;
-  /** In which the leader leads. */
+  /** The leader's term. */
   readonly term: number;
-  /** How many times as long as usual nodes are waited for that this leader has not heard yet: as long as they waited for it. */
+  /**
+   * The timeout factor for nodes that this leader has not heard from yet. They are awaited as long as they waited for
+   * it.
+   */
   readonly patience: number;
   readonly lossPolicy: LossPolicy;
-  /** As Observations has it. */
+  /** See the field of the same name in Observations. */
   readonly replaceAfterMs: number;
-  /** Nodes that belong to the cluster; none: it is not known. */
+  /** Returns the nodes that belong to the cluster. An empty list means that they are not known. */
   readonly members: () => readonly NodeId[];
   readonly clusterVersion: () => number;
 }
@@ -93,7 +102,7 @@ export class NodeObserver {
   private mapIndex = 0;
   private epochsSinceMs: readonly number[] = [];
   private asked: HandOverRequest | undefined;
-  /** Undefined when there is news. */
+  /** The cached outlook; undefined after a change. */
   private outlook: Outlook | undefined;
   private plannedAtMs = -Infinity;
   private awakeSinceMs: number;
@@ -116,8 +125,9 @@ export class NodeObserver {
   }
 
   /**
-   * The map as it has been applied; to be called before anything else, and whenever it changes.
-   * @param index up to which Raft index the log has been applied; 0: unknown, the map being older than this leader
+   * Sets the applied map. Call it before anything else, and whenever the map changes.
+   * @param index The Raft index up to which the log has been applied, or 0 if it is unknown because the map predates
+   *   this leader.
    */
   onMap(map: ClusterMap, nowMs: number, index: number): void {
     if (map !== this.map) {
@@ -132,7 +142,7 @@ export class NodeObserver {
     this.outlook = undefined;
   }
 
-  /** Whether the heartbeat says something new that a change of the map, or an answer, may wait for. */
+  /** Returns whether the heartbeat contains something new that a map change or a reply may be waiting for. */
   isNews(heartbeat: Heartbeat, nowMs: number): boolean {
     const known = this.nodes.get(heartbeat.nodeId);
     if (known?.incarnation !== heartbeat.incarnation || !sameRequests(known.heartbeat, heartbeat)) return true;
@@ -140,11 +150,11 @@ export class NodeObserver {
   }
 
   /**
-   * The answer to a heartbeat; undefined to one of a process life that is over.
+   * Returns the reply to a heartbeat, or undefined if it comes from a superseded incarnation.
    *
-   * @param quorumContactMs latest T such that a quorum has acknowledged a message sent at or after T
-   * @param lastLogIndex Raft index of the leader's last entry, committed or not. @param inProgress groups that a command in the log
-   * will change: nobody need let go of them yet
+   * @param quorumContactMs The latest T such that a quorum has acknowledged a message sent at or after T.
+   * @param lastLogIndex The Raft index of the leader's last entry, committed or not.
+   * @param inProgress The groups that a command in the log will change. No node needs to relinquish them yet.
    */
   onHeartbeat(
     heartbeat: Heartbeat,
@@ -209,7 +219,9 @@ export class NodeObserver {
     return next;
   }
 
-  /** Milliseconds between two looks at all groups for what is new: about what a look takes, ten times over. */
+  /**
+   * The interval in milliseconds between two scans of all groups for changes: about ten times the duration of a scan.
+   */
   private get groupsPause(): number {
     return Math.floor(this.map.groups.length / GROUPS_A_MILLISECOND);
   }
@@ -219,7 +231,7 @@ export class NodeObserver {
     this.lastAwakeMs = nowMs;
   }
 
-  /** From now on; to be asked before the heartbeat is taken note of. */
+  /** Returns the node's silence timeout from now on. Must be called before the heartbeat is recorded. */
   private silenceLimitOf({ nodeId, incarnation }: Heartbeat, nowMs: number): number {
     const known = this.nodes.get(nodeId);
     const usualMs = this.timings.heartbeatTimeoutMs;
@@ -229,7 +241,9 @@ export class NodeObserver {
     return patience.limit(nowMs);
   }
 
-  /** The first that is heard of a node, from the life that the map knows, if it knows one. */
+  /**
+   * Returns whether this is the node's first heartbeat and comes from the incarnation in the map, if the map has one.
+   */
   private isExpected({ nodeId, incarnation }: Heartbeat): boolean {
     if (this.nodes.has(nodeId)) return false;
     return this.map.groups.every(({ inSync, joining }) =>
@@ -237,60 +251,69 @@ export class NodeObserver {
     );
   }
 
-  /** Groups of which too few members are up. */
+  /** Returns the groups that have too few members up. */
   troubles(nowMs: number): readonly UnavailableGroup[] {
     return unavailableGroupsOf(this.map, this.observations(nowMs));
   }
 
-  /** What declaring the loss of the groups that are lost would do. */
+  /** Returns what declaring the loss of each lost group would do. */
   previewLosses(nowMs: number): readonly LossPreview[] {
     return previewLosses(this.map, this.observations(nowMs));
   }
 
-  /** A person has given up what these groups have lost: to be declared as soon as it may be. */
+  /** Records that an operator has accepted the losses of these groups. They are declared as soon as possible. */
   acceptLosses(losses: readonly GroupEpoch[]): void {
     this.acceptedLosses = losses;
   }
 
-  /** The node is to be taken out of the cluster: its places move to others first, and none to it. */
+  /**
+   * Starts draining a node that is to be removed from the cluster: its shard positions move to other nodes, and none
+   * move to it.
+   */
   beginEmptying(nodeId: NodeId): void {
     this.emptying.add(nodeId);
   }
 
-  /** The node is about to be taken out of the cluster: it leaves its groups, and joins none. */
+  /** Marks a node as about to be removed from the cluster: it leaves its groups and joins none. */
   beginRemoval(nodeId: NodeId): void {
     this.removing.add(nodeId);
   }
 
-  /** It is out, or stays. */
+  /** Ends the removal of a node, whether it was removed or stays. */
   endRemoval(nodeId: NodeId): void {
     this.emptying.delete(nodeId);
     this.removing.delete(nodeId);
   }
 
-  /** Whether the node heartbeats, or this leader is too new to know. */
+  /** Returns whether the node sends heartbeats, or this leader is too new to know. */
   mayBeUp(nodeId: NodeId, nowMs: number): boolean {
     return !isSilent(this.observations(nowMs), nodeId);
   }
 
-  /** A person has taken note of these losses. */
+  /** Records that an operator has acknowledged these losses. */
   acknowledgeLosses(losses: readonly LossName[]): void {
     this.acknowledgedLosses = losses;
   }
 
-  /** How long to wait with a plan for what is new, so that news of many nodes share one; 0 where there are few groups. */
+  /**
+   * Returns how long to delay planning after a change, so that changes from many nodes share one plan. It is 0 if there
+   * are few groups.
+   */
   planPauseMs(nowMs: number): number {
     return Math.max(0, Math.floor(this.groupsPause - (nowMs - this.plannedAtMs)));
   }
 
-  /** The changes of the map that are due, each of another group or one of all. @param inProgress groups that a command in the log will change */
+  /**
+   * Returns the map changes that are due: each for a different group, or a single one for all groups.
+   * @param inProgress The groups that a command in the log will change.
+   */
   plan(nowMs: number, inProgress?: ReadonlySet<number>): readonly MapCommand[] {
     this.onAwake(nowMs);
     this.plannedAtMs = nowMs;
     return planMapChanges(this.map, this.observations(nowMs), inProgress);
   }
 
-  /** Why a place moves, for people. */
+  /** Returns a human-readable reason for a move. */
   moveReason(move: Extract<MapCommand, { readonly type: 'begin-move' }>, nowMs: number): string {
     return moveReason(this.map, this.observations(nowMs), move);
   }
@@ -324,7 +347,7 @@ export class NodeObserver {
 }
 
 interface Outlook {
-  /** When it was found out. */
+  /** The time at which the outlook was computed. */
   readonly atMs: number;
   readonly letGo: readonly LetGoRequest[];
   readonly aliveNodes: ReadonlySet<NodeId>;
@@ -333,8 +356,8 @@ interface Outlook {
 }
 
 /**
- * What the Raft leader's answers to heartbeats have in common: found out once for all nodes, not at each heartbeat, since it takes a look at
- * every group. Pure.
+ * Computes what the Raft leader's heartbeat replies have in common. It examines every group, so it runs once for all
+ * nodes rather than for each heartbeat. It is pure.
  */
 function outlookOf(map: ClusterMap, observed: Observations): Outlook {
   const restless = restlessGroups(map, observed);
@@ -351,14 +374,15 @@ const FIRST_PAUSE_MS = 2_000;
 const LONGEST_PAUSE_MS = 600_000;
 
 /**
- * Nodes to which a place did not get: no other one moves there for a while, longer each time, or a link that is slow would have the same bytes
- * sent for ever. Forgotten with the leader who remembers it, and with the next move that succeeds.
+ * Tracks the nodes to which a move has failed. No other shard position moves there during a backoff that grows with
+ * each failure; otherwise the same bytes would be sent over a slow link forever. The record is lost when the leader
+ * changes, and is cleared by the next successful move.
  */
 export class MoveAttempts {
   private readonly failures = new Map<NodeId, number>();
   private readonly untilMs = new Map<NodeId, number>();
 
-  /** By node, until when no place moves there. */
+  /** For each node, the time until which no shard position moves there. */
   get barredUntilMs(): ReadonlyMap<NodeId, number> {
     return this.untilMs;
   }

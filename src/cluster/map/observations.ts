@@ -1,4 +1,7 @@
-/** What the Raft leader has observed when it plans a change of the map (map-planner.ts), and what follows from that directly. */
+/**
+ * This module defines what the Raft leader has observed when it plans a map change (map-planner.ts), and the predicates
+ * that follow directly from it.
+ */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import { primaryOf, sameMember, type Group, type GroupMember } from './cluster-map.js';
 import type { Code } from '../code-layout.js';
@@ -8,23 +11,23 @@ import { leaseEndMs, type Lease, type LetGoRequest } from '../leases/lease-ledge
 import type { LossPolicy } from '../loss/losses.js';
 
 export interface NodeObservation {
-  /** Of the newest process life that has heartbeat. */
+  /** The newest incarnation that has sent a heartbeat. */
   readonly incarnation: Incarnation;
   readonly heartbeat: Heartbeat;
-  /** When this leader heard that life first. */
+  /** When this leader first heard from that incarnation. */
   readonly sinceMs: number;
   readonly lastHeardMs: number;
-  /** How long a silence of this node is borne: heartbeatTimeoutMs, or more where it has been late (base/adaptive-timeout.ts). */
+  /** The timeout for this node: heartbeatTimeoutMs, or more if it has been late (base/adaptive-timeout.ts). */
   readonly silenceLimitMs: number;
 }
 
-/** The last loss of a group. */
+/** Identifies the last loss of a group. */
 export interface LossName {
   readonly group: number;
   readonly lossGeneration: number;
 }
 
-/** What primaries have been asked to let go of together, so that planned changes can be made. */
+/** The groups that primaries have been asked to hand over together, so that planned changes can be made. */
 export interface HandOverRequest {
   readonly groups: readonly GroupEpoch[];
   readonly sinceMs: number;
@@ -32,42 +35,45 @@ export interface HandOverRequest {
 
 export interface Observations {
   readonly nowMs: number;
-  /** Since when this node leads; nodes not heard since count as heard then. */
+  /** When this node became the leader. Nodes that it has not heard from since count as heard at that time. */
   readonly leadsSinceMs: number;
-  /** Since when it has not been held up itself for so long that heartbeats may still wait for it. */
+  /**
+   * When the leader's own last stall ended, counting only stalls long enough that heartbeats may still be queued for
+   * it.
+   */
   readonly awakeSinceMs: number;
-  /** How long those are waited for. */
+  /** The timeout for nodes that this leader has not heard from yet. */
   readonly firstSilenceLimitMs: number;
-  /** Nodes that have heartbeat since then. */
+  /** The nodes that have sent a heartbeat to this leader. */
   readonly nodes: ReadonlyMap<NodeId, NodeObservation>;
-  /** By group: since when this leader has seen it in its present epoch. */
+  /** For each group, when this leader first saw it in its current epoch. */
   readonly epochsSinceMs: readonly number[];
-  /** Raft index of the last change of the map; 0 if this leader has seen none. */
+  /** The Raft index of the last map change, or 0 if this leader has seen none. */
   readonly mapIndex: number;
   readonly leases: readonly Lease[];
   readonly overdue: readonly LetGoRequest[];
   readonly timings: EccTimings;
-  /** The last that was asked for; undefined before the first. */
+  /** The latest handover request, or undefined before the first. */
   readonly asked: HandOverRequest | undefined;
-  /** Of the groups that are to be created. */
+  /** The code and the number per node of the groups to be created. */
   readonly code: Code;
   readonly groupsPerNode: number;
-  /** Nodes that belong to the cluster. Another one that a group still names was removed for good. */
+  /** The nodes that belong to the cluster. Any other node that a group still names was permanently removed. */
   readonly members: readonly NodeId[];
-  /** Of the forms and rules that all nodes know (cluster-version.ts). */
+  /** The version of the formats and rules that all nodes support (cluster-version.ts). */
   readonly clusterVersion: number;
-  /** How long a node is silent until its places go to others; 0: for ever. */
+  /** How long a node may be silent before its shard positions are reassigned; 0 means forever. */
   readonly replaceAfterMs: number;
-  /** By node, until when no place moves there. */
+  /** For each node, the time until which no shard position moves there. */
   readonly movesBarredUntilMs: ReadonlyMap<NodeId, number>;
-  /** Nodes whose places move to others, so that they can be taken out of the cluster. */
+  /** The nodes that are being drained so that they can be removed from the cluster. */
   readonly emptying: ReadonlySet<NodeId>;
-  /** Nodes that are about to be taken out of the cluster: they leave their groups first. */
+  /** The nodes that are about to be removed from the cluster. They leave their groups first. */
   readonly removing: ReadonlySet<NodeId>;
-  /** What happens to a group that is lost; of these groups, in these epochs, a person has said so. */
+  /** The policy for lost groups, and the groups and epochs whose loss an operator has accepted. */
   readonly lossPolicy: LossPolicy;
   readonly acceptedLosses: readonly GroupEpoch[];
-  /** Losses that somebody has taken note of. */
+  /** The losses that an operator has acknowledged. */
   readonly acknowledgedLosses: readonly LossName[];
 }
 
@@ -75,13 +81,16 @@ export function isAlive(observed: Observations, nodeId: NodeId): boolean {
   return observed.nodes.has(nodeId) && !isSilent(observed, nodeId);
 }
 
-/** Whether nothing has been heard of the node for so long that it counts as dead. */
+/** Returns whether the node has been silent for so long that it counts as dead. */
 export function isSilent(observed: Observations, nodeId: NodeId): boolean {
   const { silenceLimitMs } = observed.nodes.get(nodeId) ?? { silenceLimitMs: observed.firstSilenceLimitMs };
   return silentMs(observed, nodeId) >= silenceLimitMs;
 }
 
-/** I15: whether the node is silent for so long that its places are free. A new leader counts anew, and so does one that was held up. */
+/**
+ * Returns whether the node has been silent for so long that its shard positions can be reassigned (I15). A new leader
+ * restarts the count, and so does one that was stalled.
+ */
 export function isGivenUp(observed: Observations, nodeId: NodeId): boolean {
   const { replaceAfterMs, nowMs, awakeSinceMs } = observed;
   if (replaceAfterMs === 0 || !isSilent(observed, nodeId)) return false;
@@ -92,34 +101,43 @@ function silentMs({ nodes, nowMs, leadsSinceMs }: Observations, nodeId: NodeId):
   return nowMs - (nodes.get(nodeId)?.lastHeardMs ?? leadsSinceMs);
 }
 
-/** Whether that process life heartbeats. */
+/** Returns whether that incarnation sends heartbeats. */
 export function lives(observed: Observations, { nodeId, incarnation }: GroupMember): boolean {
   return isAlive(observed, nodeId) && observed.nodes.get(nodeId)?.incarnation === incarnation;
 }
 
-/** Whether a newer process life of the node has heartbeat: this one is over. */
+/** Returns whether a newer incarnation of the node has sent a heartbeat, which means that this one has exited. */
 export function isSucceededBy(observed: Observations, { nodeId, incarnation }: GroupMember): boolean {
   const node = observed.nodes.get(nodeId);
   return node !== undefined && node.incarnation !== incarnation;
 }
 
-/** Whether that process life is over, or silent for too long. */
+/** Returns whether that incarnation has been superseded or has been silent for too long. */
 export function isGone(observed: Observations, member: GroupMember): boolean {
   return isSucceededBy(observed, member) || isSilent(observed, member.nodeId);
 }
 
-/** Whether that life has asked to be taken out of its groups, because it is about to shut down or its disk has failed. */
+/**
+ * Returns whether that incarnation has asked to be removed from its groups, because it is about to shut down or its
+ * disk has failed.
+ */
 export function asksToLeave({ nodes }: Observations, { nodeId, incarnation }: GroupMember): boolean {
   const node = nodes.get(nodeId);
   return node?.incarnation === incarnation && node.heartbeat.leaving;
 }
 
-/** Whether the group can count on the member when another one leaves. Of nodes that stop together none is taken out: its disk is to count. */
+/**
+ * Returns whether the group can count on the member when another one leaves. When nodes stop together, none is removed,
+ * so that each one's disk still counts.
+ */
 export function remains(observed: Observations, member: GroupMember): boolean {
   return !isGone(observed, member) && observed.nodes.get(member.nodeId)?.heartbeat.halting !== true;
 }
 
-/** Whether it was heard well after the end of the other. Of nodes that die together none is taken out: their journals are to count. */
+/**
+ * Returns whether `member` was heard well after `gone` fell silent. When nodes die together, none is removed, so that
+ * their journals still count.
+ */
 export function hasOutlived(observed: Observations, member: GroupMember, gone: GroupMember): boolean {
   // A new leader counts the silence of a node that it has not heard from its own election, which says nothing here.
   if (!observed.nodes.has(member.nodeId)) return false;
@@ -128,12 +146,15 @@ export function hasOutlived(observed: Observations, member: GroupMember, gone: G
   return goneMs - silentMs(observed, member.nodeId) >= heartbeatTimeoutMs / 2;
 }
 
-/** Its last heartbeats may still be fresh. Nobody leads without being a member: an empty list is one that is not known yet. */
+/**
+ * Returns whether the node was removed from the cluster, although its last heartbeats may still be fresh. A leader is
+ * always a member, so an empty member list is one that is not known yet.
+ */
 export function isTakenOut({ members }: Observations, nodeId: NodeId): boolean {
   return members.length > 0 && !members.includes(nodeId);
 }
 
-/** In how many partitions of the group the member is primary. */
+/** Returns the number of the group's partitions for which the member is primary. */
 export function primaryRoles(group: Group, k: number, member: GroupMember): number {
   let roles = 0;
   for (let position = 0; position < k; position++) {
@@ -143,19 +164,22 @@ export function primaryRoles(group: Group, k: number, member: GroupMember): numb
   return roles;
 }
 
-/** Whether the main thread of the member has let go of the group in its present epoch. */
+/** Returns whether the member's main thread has relinquished the group in its current epoch. */
 export function hasLetGo(observed: Observations, group: Group, member: GroupMember): boolean {
   const node = observed.nodes.get(member.nodeId);
   if (node?.incarnation !== member.incarnation) return false;
   return node.heartbeat.letGo.some(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
 }
 
-/** I4(d): whether this node leads for so short a time that leases of the leader before may run. */
+/** Returns whether this node became the leader so recently that its predecessor's leases may still be valid (I4(d)). */
 export function isQuiet({ nowMs, leadsSinceMs, timings }: Observations): boolean {
   return nowMs - leadsSinceMs < quietAfterElectionMs(timings);
 }
 
-/** Whether the leader counts no lease of that process life for that group any more, those of the leader before included (I4 d). */
+/**
+ * Returns whether every lease of that incarnation for the group has expired by the leader's count, including those from
+ * the previous leader (I4 d).
+ */
 export function leaseIsOver(observed: Observations, { id }: Group, member: GroupMember): boolean {
   const { leases, nowMs } = observed;
   return (
@@ -163,7 +187,7 @@ export function leaseIsOver(observed: Observations, { id }: Group, member: Group
   );
 }
 
-/** I4(c) and (d): whether the member may leave the group now. A backup may at once. */
+/** Returns whether the member may leave the group now (I4(c) and (d)). A replica may leave immediately. */
 export function mayLeave(observed: Observations, group: Group, k: number, member: GroupMember): boolean {
   if (primaryRoles(group, k, member) === 0) return true;
   return !isQuiet(observed) && (leaseIsOver(observed, group, member) || hasLetGo(observed, group, member));

@@ -1,15 +1,17 @@
 /**
- * How a node with an empty data folder finds its place. Pure: answers of the peers in, decision out.
+ * This module decides how a node with an empty data directory enters a cluster. It is pure: it takes the peers' replies
+ * and returns a decision.
  *
- * A node that lost its disk must never come back under its old raft id: it would vote and acknowledge as if it had
- * never promised anything. From inside, an empty folder looks the same whether the node is new or has lost its disk, so:
+ * A node that lost its disk must never come back under its old Raft id, because it would vote and acknowledge as if it
+ * had never promised anything. An empty directory looks the same whether the node is new or has lost its disk, so:
  *
- * - If any peer belongs to a cluster, the node asks that cluster for a new raft id ('join').
- * - Only if no peer does, and a majority of the first members (itself included) are at the same point, the node takes the
- *   raft id that its place in the list gives it and helps to found the cluster ('found'). First members that were not
- *   there join later like everybody else.
+ * - If any peer belongs to a cluster, the node asks that cluster for a new Raft id ('join').
+ * - Only if no peer does, and a majority of the founders (itself included) are in the same state, the node takes the
+ *   Raft id given by its index in the list and helps to found the cluster ('found'). Founders that were absent join
+ *   later like any other node.
  *
- * A majority that has lost its disks together founds a new cluster; that is the loss which raft mode allows (docs/internals/raft.md).
+ * A majority that loses its disks at the same time founds a new cluster. This is the loss that raft mode allows
+ * (docs/internals/raft.md).
  */
 import type { RaftId } from '../../base/ids.js';
 import type { Founder, NodeIdentity } from './node-identity.js';
@@ -18,18 +20,21 @@ import { majorityOf } from '../view.js';
 
 export type Admission =
   | { readonly type: 'found'; readonly raftId: RaftId }
-  /** Addresses to ask, in order. */
+  /** `via` lists the addresses to ask, in order. */
   | { readonly type: 'join'; readonly via: readonly string[] }
   | { readonly type: 'wait'; readonly up: number; readonly needed: number; readonly missing: readonly string[] }
   | { readonly type: 'refused'; readonly refusal: PeerRefusal };
 
 export interface PeerAnswer {
-  /** The control address that was asked. */
+  /** The control address that was queried. */
   readonly address: string;
   readonly speaker: NodeIdentity;
 }
 
-/** @param founders the first members, the same list on all of them; need not contain `self` (a node that is added). */
+/**
+ * @param founders The founding members, identical on all of them. The list need not contain `self`, which may be an
+ *   added node.
+ */
 export function decideAdmission(
   self: NodeIdentity,
   founders: readonly Founder[],

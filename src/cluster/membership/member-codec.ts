@@ -1,6 +1,6 @@
 /**
- * Members and member commands as bytes: entries of the log, contexts of membership changes, and snapshots. On disk and on
- * the wire, so a change takes a new format number.
+ * This module encodes members and member commands for log entries, the contexts of membership changes, and snapshots.
+ * The bytes are stored on disk and sent on the wire, so any change needs a new format number.
  *
  *   member  := raftId nodeId controlAddress clientAddress httpAddress dataAddress admittedIncarnation
  *                                                                          (numbers: varint; strings: length and UTF-8)
@@ -8,9 +8,10 @@
  *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents persist
  *                                                                          (clusterId empty: none)
  *
- * Format 5 is written once keyEvents has been set, which format 4 did not have; format 6 once persist has: its place in PERSISTS, 1 byte.
- * Still read: format 3 had no version, format 2 no admittedIncarnation, format 1 no dataAddress either. Format 3 is written until there is a
- * version above the first, and in commands that are no different from then on.
+ * Format 5 adds keyEvents to format 4, and is written once keyEvents has been set. Format 6 adds persist (its index in
+ * PERSISTS, 1 byte), and is written once persist has been set. Older formats are still read: format 3 has no version,
+ * format 2 also lacks admittedIncarnation, and format 1 also lacks dataAddress. Format 3 is written until the cluster
+ * version rises above the first, and afterwards for commands whose encoding has not changed.
  */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -26,7 +27,7 @@ const WITHOUT_VERSION = 3;
 const FIRST_WITH_DATA_ADDRESS = 2;
 const FIRST_WITH_INCARNATION = 3;
 const KIND = { found: 1, update: 2, expect: 3, unexpect: 4, 'raise-version': 5, 'key-events': 6, persist: 7 } as const;
-/** Of the commands that came later. */
+/** The formats of the commands that were added after format 3. */
 const FORMAT_OF: Readonly<Partial<Record<MemberCommand['type'], number>>> = {
   'raise-version': WITHOUT_KEY_EVENTS,
   'key-events': WITHOUT_PERSIST,
@@ -58,7 +59,7 @@ export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuf
   }
 }
 
-/** Throws MalformedBytes. */
+/** Decodes a member command. Throws MalformedBytes on invalid input. */
 export function decodeMemberCommand(bytes: Uint8Array): MemberCommand {
   const reader = new ByteReader(bytes);
   if (reader.uint8() !== ENTRY_KIND.members) throw new MalformedBytes('not a member command');
@@ -92,14 +93,16 @@ function readCommand(reader: ByteReader, format: number): MemberCommand {
   }
 }
 
-/** The context of a membership change: the members that it adds. */
+/** Encodes the context of a membership change, which lists the members that it adds. */
 export function encodeAddedMembers(added: readonly Member[]): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter().uint8(WITHOUT_VERSION);
   writeMembers(writer, added);
   return writer.finish();
 }
 
-/** Throws MalformedBytes. An empty context adds nobody. */
+/**
+ * Decodes the context of a membership change. An empty context adds no member. Throws MalformedBytes on invalid input.
+ */
 export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
   if (context.length === 0) return [];
   const reader = new ByteReader(context);
@@ -125,7 +128,7 @@ export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
   return writer.finish();
 }
 
-/** Throws MalformedBytes. */
+/** Decodes the member list. Throws MalformedBytes on invalid input. */
 export function decodeMembers(bytes: Uint8Array): Members {
   const reader = new ByteReader(bytes);
   const format = readFormat(reader);

@@ -1,10 +1,11 @@
 /**
- * The list of nodes of a raft-mode cluster: who has which raft id, and where it listens. Replicated: it changes only by
- * member commands and membership changes in the Raft log, so it is equal on all nodes at equal index. Who votes is the
- * core's ConfState; this list gives the raft ids in it a name and an address.
+ * This module defines the member list of a cluster: each node's Raft id and the addresses that it listens on. The list
+ * is replicated. It changes only through member commands and membership changes in the Raft log, so all nodes have the
+ * same list at the same index. The core's ConfState determines who votes; this list gives its Raft ids a name and an
+ * address.
  *
- * Invariants: raft ids are given out once, each below `nextRaftId`; the cluster id never changes once it is set. Two
- * members may have the same node id only while one of them replaces the other: the larger raft id is the newer.
+ * Invariants: each Raft id is assigned once and is below `nextRaftId`. The cluster id never changes once it is set. Two
+ * members may share a node id only while one replaces the other, and the larger Raft id is the newer one.
  */
 import type { ClusterId, NodeId, RaftId } from '../../base/ids.js';
 import { sortedFounders, type Founder, type NodeIdentity } from './node-identity.js';
@@ -12,19 +13,27 @@ import { sortedFounders, type Founder, type NodeIdentity } from './node-identity
 export interface Member {
   readonly raftId: RaftId;
   readonly nodeId: NodeId;
-  /** host:port, where Raft's messages go. */
+  /** The host:port that receives Raft messages. */
   readonly controlAddress: string;
-  /** host:port, where clients and forwarded requests go; empty until the node has told. */
+  /** The host:port for clients and forwarded requests. It is empty until the node has reported it. */
   readonly clientAddress: string;
-  /** host:port of metrics and health; empty until the node has told, or when it has none. */
+  /**
+   * The host:port for metrics and health checks. It is empty until the node has reported it, or if the node has none.
+   */
   readonly httpAddress: string;
-  /** host:port, where the other nodes' data links go; empty until the node has told, and in raft mode. */
+  /** The host:port for data links from other nodes. It is empty until the node has reported it, and in raft mode. */
   readonly dataAddress: string;
-  /** Of the process that was given the place: it may ask again, not having heard. 0 for a founder. Later lives have others. */
+  /**
+   * The incarnation that was admitted, which may repeat its request if it missed the reply. It is 0 for a founder, and
+   * is not updated for later incarnations.
+   */
   readonly admittedIncarnation: number;
 }
 
-/** What nodes of ecc mode write of their values: nothing, all when they are stopped, or a journal that is flushed so often. Their places here are on disk. */
+/**
+ * The persistence settings of ecc mode: write nothing, write everything at shutdown, or keep a journal that is flushed
+ * every second or on every write. Their indexes in this list are stored on disk.
+ */
 export const PERSISTS = ['off', 'stop', 'everysec', 'always'] as const;
 export type Persist = (typeof PERSISTS)[number];
 
@@ -35,21 +44,29 @@ export function isPersist(text: string): text is Persist {
 export const PERSIST_CHOICE = 'off, stop, everysec or always';
 
 export interface Members {
-  /** Undefined until the cluster's first entry is applied. */
+  /** The cluster id, which is undefined until the cluster's first entry is applied. */
   readonly clusterId: ClusterId | undefined;
-  /** Ascending by raft id. */
+  /** The members in ascending order of Raft id. */
   readonly list: readonly Member[];
-  /** Raft ids that voted before the first entry. Never changes; a node that joins starts reading the log with them. */
+  /**
+   * The Raft ids that were voters before the first entry. They never change; a joining node starts reading the log with
+   * this configuration.
+   */
   readonly founders: readonly number[];
-  /** Larger than every raft id that was ever given out. */
+  /** The next Raft id, which is larger than every id ever assigned. */
   readonly nextRaftId: number;
-  /** Names of nodes that may join although they have never been members (`dcache cluster add`). Ascending. */
+  /** The sorted names of nodes that may join although they have never been members (`dcache cluster add`). */
   readonly expected: readonly string[];
-  /** Of the forms that are written; see cluster-version.ts. Never falls. */
+  /** The version of the formats that are written; see cluster-version.ts. It never decreases. */
   readonly version: number;
-  /** Which events of keys are published, in Redis' letters; left out: none ever were. From version 5 on. */
+  /**
+   * The keyspace events that are published, as Redis flag letters. It is omitted if none ever were, and is used from
+   * version 5 on.
+   */
   readonly keyEvents?: string;
-  /** Left out: each node goes by its `--persist`. From version 5 on. */
+  /**
+   * The cluster-wide persistence setting, from version 5 on. If it is omitted, each node follows its own `--persist`.
+   */
   readonly persist?: Persist;
 }
 
@@ -63,15 +80,15 @@ export const NO_MEMBERS: Members = {
 };
 
 export type MemberCommand =
-  /** The first entry of a cluster. Without effect when there is a cluster id already. */
+  /** The first entry of a cluster. It has no effect if a cluster id is already set. */
   | { readonly type: 'found'; readonly clusterId: ClusterId; readonly founders: readonly Member[] }
-  /** A member tells its addresses. Without effect for a raft id that is not listed. */
+  /** Updates a member's addresses. Has no effect for a raft id that is not listed. */
   | { readonly type: 'update'; readonly member: Member }
-  /** A node of this name may join. */
+  /** Allows a node with this id to join. */
   | { readonly type: 'expect'; readonly nodeId: NodeId }
-  /** It may not any more. */
+  /** Withdraws a node's permission to join. */
   | { readonly type: 'unexpect'; readonly nodeId: NodeId }
-  /** All members know this version. Without effect when the cluster has it already. */
+  /** All members support this version. Has no effect if the cluster has already reached it. */
   | { readonly type: 'raise-version'; readonly version: number }
   | { readonly type: 'key-events'; readonly letters: string }
   | { readonly type: 'persist'; readonly persist: Persist };
@@ -103,7 +120,7 @@ export function applyMemberCommand(members: Members, command: MemberCommand): Me
   }
 }
 
-/** The part that a membership change plays here: `added` join the list, `removed` leave it. */
+/** Applies a membership change to the list: `added` join it, and `removed` leave it. */
 export function applyMembershipChange(members: Members, added: readonly Member[], removed: readonly number[]): Members {
   const gone = new Set<number>([...removed, ...added.map((member) => member.raftId)]);
   const list = [...members.list.filter((member) => !gone.has(member.raftId)), ...added];
@@ -117,7 +134,10 @@ function without(names: readonly string[], gone: string): readonly string[] {
   return names.filter((name) => name !== gone);
 }
 
-/** The members of a cluster at its beginning. The one who founds knows his own addresses, of the others where to reach them. */
+/**
+ * Returns the initial members of a cluster. The founding node knows all its own addresses, but only the control
+ * addresses of the others.
+ */
 export function foundersAsMembers(founders: readonly Founder[], self: NodeIdentity): readonly Member[] {
   return sortedFounders(founders).map(({ nodeId, controlAddress }, place): Member => ({
     raftId: (place + 1) as RaftId,
@@ -134,7 +154,7 @@ export function memberByRaftId(members: Members, raftId: number): Member | undef
   return members.list.find((member) => member.raftId === raftId);
 }
 
-/** The newest member of that name. */
+/** Returns the newest member with that node id. */
 export function memberByNodeId(members: Members, nodeId: string): Member | undefined {
   return members.list.findLast((member) => member.nodeId === nodeId);
 }

@@ -1,25 +1,28 @@
 /**
- * Which membership change comes next in a raft-mode cluster. Pure: the list of nodes, the configuration and what the
- * leader knows of its followers in, one change or none out. One change at a time; Raft refuses a second one anyway.
+ * This module plans the next Raft membership change. It is pure: it takes the member list, the configuration and the
+ * leader's knowledge of its followers, and returns at most one change. Changes are made one at a time; Raft would
+ * refuse a second one anyway.
  *
- * A node joins as a learner under a raft id never used before, and becomes a voter when it has caught up. In the same
- * change the raft ids that its node id had before are taken out, so a dead voter is replaced in one step and the number of
- * voters never falls below what the cluster had.
+ * A node joins as a learner under a Raft id that has never been used, and becomes a voter when it has caught up. The
+ * same change removes the earlier Raft ids of its node id, so a dead voter is replaced in one step and the number of
+ * voters never drops.
  */
 import type { Member, Members } from './members.js';
 
-/** Voters beyond this number would only make commits slower; nodes that join above it stay learners. */
+/** The maximum number of voters. More would only slow commits down, so further nodes stay learners. */
 export const MAX_VOTERS = 7;
 
-/** Fewer could not lose one. */
+/** The minimum number of voters. Fewer could not tolerate a failure. */
 const LEAST_VOTERS = 3;
 
 export interface PeerProgress {
   readonly raftId: number;
-  /** Largest index known to be on its disk. */
+  /** The largest index known to be on the follower's disk. */
   readonly match: number;
   readonly recentlyActive: boolean;
-  /** How long this leader has heard nothing of it, as far as it was awake itself. */
+  /**
+   * How long the leader has not heard from the follower, counting only time in which the leader itself was not stalled.
+   */
   readonly silentMs: number;
 }
 
@@ -29,7 +32,7 @@ export interface MembershipObservation {
   /** Whether a joint configuration is in force. */
   readonly joint: boolean;
   readonly commit: number;
-  /** Progress of the followers, learners included. */
+  /** The progress of the followers, including learners. */
   readonly progress: readonly PeerProgress[];
 }
 
@@ -38,7 +41,9 @@ export interface MembershipChange {
   readonly added: readonly Member[];
 }
 
-/** Entries that a learner may still lack when it is promoted: what is under way in a busy cluster. */
+/**
+ * The number of entries that a learner may still lack when it is promoted, which is what a busy cluster has in flight.
+ */
 const CAUGHT_UP_WITHIN = 512;
 
 export function planPromotion(members: Members, observed: MembershipObservation): MembershipChange | undefined {
@@ -56,10 +61,11 @@ export function planPromotion(members: Members, observed: MembershipObservation)
 }
 
 /**
- * I16: who is silent for so long votes no more, so that those who live decide. Where there are as many votes as there may be, a learner that
- * has caught up votes instead. All in one change: with one dead voter less and another one left, no more nodes might fail than before.
+ * Plans the demotion of voters that have been silent for too long, so that the live nodes decide (I16). If the number
+ * of voters is at its maximum, a learner that has caught up takes over the vote. Everything happens in one change,
+ * because removing one dead voter while another remains would not improve fault tolerance.
  *
- * @param silentMs 0: everybody keeps its vote
+ * @param silentMs The silence after which a voter is demoted; 0 disables demotion.
  */
 export function planDemotion(
   members: Members,
@@ -83,7 +89,10 @@ export function planDemotion(
   };
 }
 
-/** Founders all vote, however many; and whoever takes the place of a voter makes them no more. */
+/**
+ * Returns the maximum number of voters. All founders vote, however many there are, and replacing a voter does not
+ * increase the count.
+ */
 function mostVoters({ founders }: Members, { voters }: MembershipObservation): number {
   return Math.max(MAX_VOTERS, founders.length, voters.length);
 }
@@ -98,7 +107,10 @@ function caughtUpLearners({ list }: Members, observed: MembershipObservation): r
   });
 }
 
-/** Learners that were admitted under this name and never came are taken out in the same change. */
+/**
+ * Plans the admission of a node as a learner. The same change removes learners that were admitted under this name and
+ * never appeared.
+ */
 export function planAdmission(members: Members, learners: readonly number[], member: Member): MembershipChange {
   const neverCame = idsOf(members, member.nodeId).filter((id) => learners.includes(id));
   return {
@@ -107,7 +119,7 @@ export function planAdmission(members: Members, learners: readonly number[], mem
   };
 }
 
-/** Undefined when nobody would be left to vote. */
+/** Plans the removal of a node. Returns undefined if no voter would remain. */
 export function planRemoval(members: Members, voters: readonly number[], nodeId: string): MembershipChange | undefined {
   const ids = idsOf(members, nodeId);
   if (voters.every((id) => ids.includes(id))) return undefined;

@@ -1,58 +1,63 @@
 /**
- * Who speaks on a connection between nodes, and whether this node listens to it. Every stream begins with a Speaker.
+ * This module defines the identity of a peer on a connection between nodes, and whether this node accepts that peer.
+ * Every stream begins with a NodeIdentity.
  *
- * A node belongs to its cluster once it knows the cluster's id for good (actors/control/membership/cluster-identity.ts). Until then it
- * may be founding one, and talks to the others that are founding from the same list of first members.
+ * A node belongs to its cluster once it permanently knows the cluster id
+ * (actors/control/membership/cluster-identity.ts). Until then it may be founding a cluster, and talks to the other
+ * nodes that were started with the same list of founders.
  */
 import { Fnv32 } from '../../base/fnv.js';
 import type { Mode, NodeId } from '../../base/ids.js';
 import { releaseOf } from '../cluster-version.js';
 
 /**
- * Stays as it is: a node of release 0.1.0 refuses any other, and a cluster could not be upgraded node by node. What is new between nodes goes by
- * the cluster version.
+ * The peer protocol number, which must not change: a node of release 0.1.0 refuses any other, which would prevent a
+ * rolling upgrade. New features between nodes are gated by the cluster version.
  */
 export const PEER_PROTOCOL = 2;
 
 export interface NodeIdentity {
   readonly nodeId: NodeId;
-  /** 0 while the node has no place in a cluster. */
+  /** The Raft id, or 0 while the node has not been admitted to a cluster. */
   readonly raftId: number;
-  /** Empty while the node does not belong to one for good. */
+  /** The cluster id, or empty until the node permanently belongs to a cluster. */
   readonly clusterId: string;
   readonly mode: Mode;
   readonly incarnation: number;
-  /** Digest of the first members that the node was started with; see foundersDigest. */
+  /** The digest of the founders that the node was started with; see foundersDigest. */
   readonly founders: string;
   readonly protocol: number;
   readonly controlAddress: string;
   readonly clientAddress: string;
   readonly httpAddress: string;
-  /** Empty in raft mode. */
+  /** The address for data links; empty in raft mode. */
   readonly dataAddress: string;
-  /** Data and parity positions of a group that the node was started with; 0 in raft mode. */
+  /** The numbers of data and parity positions per group that the node was started with; 0 in raft mode. */
   readonly k: number;
   readonly m: number;
-  /** Newest cluster version that the program knows; see cluster-version.ts. */
+  /** The newest cluster version that the node's release supports; see cluster-version.ts. */
   readonly newestVersion: number;
-  /** Of its cluster, as far as the node has applied the log. */
+  /** The version of the node's cluster, as far as the node has applied the log. */
   readonly clusterVersion: number;
-  /** Where clients of Redis Cluster find the node; empty where they cannot. */
+  /** The address for Redis Cluster clients, or empty if they cannot reach the node. */
   readonly redisClusterAddress: string;
 }
 
-/** One of the nodes that found a cluster together, as given at start. */
+/** One of the nodes that found a cluster together, as specified at startup. */
 export interface Founder {
   readonly nodeId: NodeId;
   readonly controlAddress: string;
 }
 
-/** In the order of their places: the first has raft id 1. */
+/** Returns the founders in the order of their Raft ids, the first of which is 1. */
 export function sortedFounders(founders: readonly Founder[]): readonly Founder[] {
   return [...founders].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
 }
 
-/** Equal for equal lists, in whatever order they were given. Addresses do not count: a node may know itself by another. */
+/**
+ * Returns a digest that is equal for equal lists in any order. Addresses are ignored, because a node may know itself by
+ * a different one.
+ */
 export function foundersDigest(founders: readonly Founder[]): string {
   const hash = new Fnv32();
   for (const { nodeId } of sortedFounders(founders)) hash.text(nodeId);
@@ -64,7 +69,7 @@ export interface PeerRefusal {
   readonly message: string;
 }
 
-/** Why `self` must not take messages from `other`, or undefined when it may. */
+/** Returns why `self` must not accept messages from `other`, or undefined if it may. */
 export function refusePeer(self: NodeIdentity, other: NodeIdentity): PeerRefusal | undefined {
   if (other.protocol !== PEER_PROTOCOL) {
     return {

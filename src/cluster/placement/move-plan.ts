@@ -1,11 +1,13 @@
 /**
- * Which place moves next, so that every zone and every node has its places (docs/internals/replication.md, I17 to I19). Pure, and asked last: whoever is
- * missing comes back first, and a move is never urgent.
+ * This module plans which shard position moves next, so that every zone and node gets its share
+ * (docs/internals/replication.md, I17 to I19). It is pure, and is consulted last: missing nodes recover first, and a
+ * move is never urgent.
  *
- * The cost of a layout is lowest when the holders of each group are spread evenly over zones and then, which never outweighs that, data places,
- * parity places and both together over nodes, each place with its weight: it is the sum of the squares of what nodes bear.
- * A move is planned only if it lowers the cost by so much at least ({@link LEAST_GAIN}). The cost cannot fall for ever: so the planner comes to
- * rest (I19), as long as the weights stay.
+ * The cost of a layout is lowest when the holders of each group are spread evenly over zones and, with strictly lower
+ * priority, when data positions, parity positions and their sum are spread evenly over nodes. Each position counts with
+ * its weight, and the cost is the sum of the squares of the nodes' loads. A move is planned only if it lowers the cost
+ * by at least {@link LEAST_GAIN}. The cost cannot fall forever, so the planner converges (I19) as long as the weights
+ * are stable.
  */
 import type { NodeId } from '../../base/ids.js';
 import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
@@ -16,17 +18,20 @@ import { isAlive, isQuiet, type Observations } from '../map/observations.js';
 import { mayTakeShards, shardPositionsHeld, shardCapacity } from './shard-counts.js';
 import { countInZone, zoneNumbers, zonesOf } from './zones.js';
 
-/** What it is worth that a zone has a holder less of a group that another one gets: more than any evenness over nodes. */
+/** The gain of evening out a group's holders between two zones by one. It outweighs any balance between nodes. */
 const ZONE_GAIN = 1e9;
-/** What it is worth to empty a node: more than all that. */
+/** The gain of draining a node, which outweighs all other gains. */
 const EMPTIED_GAIN = 1e14;
-/** Of a move, a unit of weight: what one place more or less makes, where all are alike. */
+/**
+ * The minimum gain of a move per unit of weight. It corresponds to a difference of one position when all weigh the
+ * same.
+ */
 const LEAST_GAIN = 2;
 
-/** What a node bears. */
+/** The load of a node. */
 interface Burden {
   readonly places: number;
-  /** Weights of its data places, and of its parity places. */
+  /** The total weights of the node's data positions and of its parity positions. */
   readonly data: number;
   readonly parity: number;
 }
@@ -35,40 +40,44 @@ const NO_BURDEN: Burden = { places: 0, data: 0, parity: 0 };
 const SORTS = ['data', 'parity'] as const;
 type Sort = (typeof SORTS)[number];
 
-/** Who may take a place. */
+/** A node that may receive a shard position. */
 interface Taker {
   readonly nodeId: NodeId;
   readonly slope: number;
 }
 
-/** Of one zone, who bears least first; never empty. */
+/** The receivers in one zone, least loaded first. The list is never empty. */
 interface ZoneTakers {
   readonly zone: number;
   readonly takers: readonly [Taker, ...Taker[]];
 }
 
-/** By zone, the one with whoever bears least first. */
+/** The receivers by zone, starting with the zone of the least loaded node. */
 type Takers = Readonly<Record<Sort, readonly ZoneTakers[]>>;
 
-/** Who holds places: its zone, its slopes, and what it is worth that it has one less, whatever its weight. */
+/**
+ * A node that holds shard positions: its zone, its slopes, and the gain of its giving up one position of any weight.
+ */
 interface Giver extends Record<Sort, number> {
   readonly zone: number;
   readonly emptied: number;
 }
 const NOBODY: Giver = { zone: -1, data: 0, parity: 0, emptied: 0 };
 
-/** What is read of a group. */
+/** The part of a group that this module reads. */
 type Placed = Pick<Group, 'id' | 'holders' | 'joining'>;
 
 interface Move<G extends Placed> {
   readonly group: G;
   readonly position: number;
   readonly to: NodeId;
-  /** By how much it lowers the cost. */
+  /** The amount by which the move lowers the cost. */
   readonly gain: number;
 }
 
-/** Undefined while nothing should move, or not now. To be asked while no group is about to change. */
+/**
+ * Plans the next move, or returns undefined if nothing should move now. Call it only while no group is about to change.
+ */
 export function planMove(map: ClusterMap, observed: Observations): MapCommand | undefined {
   if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || isQuiet(observed)) return undefined;
   const busy = busyNodes(map);
@@ -84,7 +93,7 @@ export function planMove(map: ClusterMap, observed: Observations): MapCommand | 
   return { type: 'begin-move', group: group.id, epoch: group.epoch, position, member: { nodeId, incarnation } };
 }
 
-/** Why a place moves there, for people. */
+/** Returns a human-readable reason for a move. */
 export function moveReason(
   map: ClusterMap,
   observed: Observations,
@@ -106,7 +115,7 @@ export function moveReason(
   return `${from} carries the load of ${more} average shard positions, ${to} ${less}`;
 }
 
-/** Groups that are yet to be created, with all moves made that would follow at once. */
+/** Returns the holders of groups that are yet to be created, after applying all moves that would follow immediately. */
 export function withMovesMade(
   groups: readonly (readonly NodeId[])[],
   k: number,
@@ -131,7 +140,7 @@ export function withMovesMade(
 
 interface Movers {
   readonly mayLose: (nodeId: NodeId) => boolean;
-  /** @param places that it has */
+  /** @param places The number of shard positions that the node already holds. */
   readonly mayGet: (nodeId: NodeId, places: number) => boolean;
   readonly weightOf: WeightOf;
 }
@@ -155,15 +164,18 @@ function bestMove<G extends Placed>(
   return best;
 }
 
-/** What it takes to empty a node. */
+/** The requirements for draining a node. */
 export interface Emptying {
-  /** That it holds. */
+  /** The number of shard positions that the node holds. */
   readonly places: number;
-  /** For so many more the others have room. */
+  /** The number of further positions that the other nodes have capacity for. */
   readonly room: number;
 }
 
-/** Undefined where its places cannot move: some group has all other nodes, or nodes of release 0.1.0 are members. */
+/**
+ * Returns what draining the node requires. Returns undefined if its positions cannot move, because some group already
+ * includes all other nodes, or some member runs release 0.1.0.
+ */
 export function planEmptying(map: ClusterMap, observed: Observations, nodeId: NodeId): Emptying | undefined {
   if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || !isAlive(observed, nodeId)) return undefined;
   const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
@@ -216,7 +228,7 @@ function countIn(givers: readonly Giver[], zone: number): number {
   return count;
 }
 
-/** Holders of groups in which somebody is missing or learns, and whoever learns there. */
+/** Returns the holders and learners of the groups in which a node is missing or learning. */
 function busyNodes({ groups }: ClusterMap): ReadonlySet<NodeId> {
   return new Set(
     groups
@@ -225,7 +237,7 @@ function busyNodes({ groups }: ClusterMap): ReadonlySet<NodeId> {
   );
 }
 
-/** Whether a place may move to the node now. */
+/** Returns whether a shard position may move to the node now. */
 function mayTake(observed: Observations, nodeId: NodeId, places: number): boolean {
   const hasApplied = (observed.nodes.get(nodeId)?.heartbeat.mapIndex ?? 0) >= observed.mapIndex;
   const isBarred = (observed.movesBarredUntilMs.get(nodeId) ?? 0) > observed.nowMs;
@@ -283,34 +295,38 @@ function giversOf(
 }
 
 /**
- * A node costs the squares of what it bears in data places, in parity places and in all. So a place of weight w adds w × slope + 2 w² to the
- * cost of who takes it, and takes w × slope - 2 w² from that of who gives it.
+ * Returns the marginal cost of a node. A node costs the sum of the squares of its data load, parity load and total
+ * load. A position of weight w therefore adds w × slope + 2 w² to the cost of the receiver, and subtracts w × slope - 2
+ * w² from that of the giver.
  */
 function slopeOf(burden: Burden, sort: Sort): number {
   return 2 * (burden[sort] + burden.data + burden.parity);
 }
 
-/** By group and position. */
+/** Returns the weight of a shard position, by group and position. */
 type WeightOf = (group: number, position: number) => number;
 
 const ALL_ALIKE: WeightOf = () => 1;
 
-/** Memory that places take on average, from which on differences matter. */
+/** The average memory per shard position from which differences in memory matter. */
 const LEAST_PLACE_BYTES = 1024 * 1024;
-/** Processor time that nodes take on average, from which on it may be what the cluster lacks; millionths of a processor. */
+/** The average CPU time per node, in millionths of a core, from which CPU time may be the cluster's bottleneck. */
 const LEAST_NODE_PROCESSOR = 200_000;
-/** Who leads a busy partition has processor time for few others, but memory for as many as anybody. */
+/**
+ * The maximum weight due to CPU time. The primary of a busy partition has CPU time for few others, but as much memory
+ * as any node.
+ */
 const MOST_FOR_PROCESSOR = 4;
 
 const LIGHT = 0.5;
 const HEAVY = 1.5;
 
 /**
- * How much each place of a group counts when places are spread over nodes: 1, unless it takes far more or far less memory than the others, or
- * the partition that is led there far more processor time. Keys that are spread by their hash make all places alike; a few hash tags, or one
- * key that everybody reads, do not.
+ * Returns the weight of each shard position for balancing. It is 1 unless the position uses far more or far less memory
+ * than the others, or its partition uses far more CPU time. Keys that are spread by their hash make all positions
+ * alike; a few hash tags or one hot key do not.
  *
- * Small differences count nothing, or every change of what is stored would have places move. Pure.
+ * Small differences are ignored; otherwise every change to the stored data would cause moves. The function is pure.
  */
 export function positionWeights(
   { k, groups }: { readonly k: number; readonly groups: readonly Pick<Group, 'id' | 'holders'>[] },

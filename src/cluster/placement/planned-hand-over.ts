@@ -1,12 +1,14 @@
 /**
- * Changes that nobody is forced to: a node that is about to stop, or to be taken out of the cluster, leaves its groups, and a holder that is back takes its partition over
- * again from who acts for it. Both wait until the primary that loses a partition has let go of it, which it does once everything
- * that it has accepted is committed and answered; so no outcome is unknown, and clients wait no longer than it takes to make the next
- * primary known.
+ * This module plans graceful handovers, the changes that no failure forces: a node that is about to stop or be removed
+ * from the cluster leaves its groups, and a holder that has returned takes its partition back from the acting primary.
+ * Both wait until the outgoing primary has relinquished the partition, which it does once everything that it has
+ * accepted is committed and answered. No outcome is therefore unknown, and clients wait only as long as it takes to
+ * announce the next primary.
  *
- * Primaries are asked for few groups at a time ({@link maxConcurrentGroups}), in every reply to its heartbeats as long as the plan stands and no other has just been asked. It need not obey: it goes
- * on serving when it cannot finish soon, and nothing is withheld from it (unlike lease-ledger.ts). Letting go is answered by a new
- * epoch all the same (I4 c), with the planned change or, if the plan has been overtaken, without.
+ * Primaries are asked for a few groups at a time ({@link maxConcurrentGroups}). The request is repeated in every
+ * heartbeat reply as long as the plan stands and no other primary has just been asked. A primary need not comply: it
+ * keeps serving if it cannot finish soon, and no lease is withheld (unlike in lease-ledger.ts). Relinquishing a group
+ * always leads to a new epoch (I4 c), with the planned change or, if the plan has been superseded, without it.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';
 import {
@@ -35,25 +37,34 @@ import {
   remains,
 } from '../map/observations.js';
 
-/** Whether that process life has said that it is about to stop, or its node is about to be taken out of the cluster. */
+/**
+ * Returns whether that incarnation has reported that it is about to stop, or its node is about to be removed from the
+ * cluster.
+ */
 export function isLeaving(observed: Observations, member: GroupMember): boolean {
   return observed.removing.has(member.nodeId) || asksToLeave(observed, member);
 }
 
-/** Members that are leaving and may: k others remain, of whom none is leaving. */
+/** Returns the members that are leaving, provided that k others remain that are not leaving. */
 export function leavingMembers(map: ClusterMap, group: Group, observed: Observations): readonly GroupMember[] {
   const leaving = group.inSync.filter((member) => isLeaving(observed, member) && !isGone(observed, member));
   if (leaving.length === 0) return leaving;
   return staying(group, observed).length >= map.k ? leaving : [];
 }
 
-/** Who has to let go before the learner can come in sync: who leads its partition meanwhile; undefined at a parity position. */
+/**
+ * Returns the acting primary that must hand over before the learner can be promoted, or undefined for a parity
+ * position.
+ */
 export function actingFor(group: Group, k: number, learner: JoiningMember): GroupMember | undefined {
   const position = shardPositionOf(group, learner.nodeId);
   return position < k ? primaryOf(group, position) : undefined;
 }
 
-/** What `member` is to let go of next, once it is drained. @param returns see {@link nextReturns}: the same for all members */
+/**
+ * Returns the groups that `member` must hand over next, once it has drained its requests.
+ * @param returns The result of {@link nextReturns}, which is the same for all members.
+ */
 export function planHandOver(
   map: ClusterMap,
   observed: Observations,
@@ -65,33 +76,38 @@ export function planHandOver(
   return found.map(({ id: group, epoch }) => ({ group, epoch }));
 }
 
-/** Between changes of configurations and the next that nobody is in need of: several times as long as the pause that they cost. */
+/**
+ * The delay between a configuration change and the next non-urgent one. It is several times the pause that a change
+ * causes.
+ */
 export const CALM_MS = 200;
 
 /**
- * Whether configurations have stayed as they are for a moment. Each change costs its group a pause, and changes that are made together
- * make each other's pauses longer; the more so as a node that has just been started is slow at everything that it does for the first time.
+ * Returns whether no configuration has changed for a moment. Each change pauses its group, and concurrent changes
+ * prolong each other's pauses, especially because a newly started node is slow at everything that it does for the first
+ * time.
  */
 export function isCalm({ nowMs, epochsSinceMs }: Observations): boolean {
   return epochsSinceMs.every((sinceMs) => nowMs - sinceMs >= CALM_MS);
 }
 
-/** How many groups may change together though nobody is in need of it: so many have the n-th part of all keys. */
+/** Returns how many groups may undergo non-urgent changes at the same time. That many groups hold 1/n of all keys. */
 export function maxConcurrentGroups({ groups, k, m }: ClusterMap): number {
   return Math.max(1, Math.floor(groups.length / (k + m)));
 }
 
 /**
- * The groups of which primaries have just been asked to let go. Until they have, or have not obeyed within {@link CALM_MS}, no learner comes
- * in sync elsewhere and no other primary is asked for one that is back.
+ * Returns the groups that primaries have just been asked to hand over. Until they have done so, or have not complied
+ * within {@link CALM_MS}, no learner is promoted elsewhere and no other primary is asked to hand over to a returning
+ * holder.
  */
 export function groupsToBeLetGo(map: ClusterMap, observed: Observations): readonly Group[] {
   return askedWithin(CALM_MS, map, observed);
 }
 
 /**
- * The request that is to be remembered once this one has been made. One that is not obeyed gives others their turn for as long as it has
- * held them up, though it is made again with every heartbeat.
+ * Returns the request to remember after this one has been made. A request that is not obeyed yields to others for as
+ * long as it has delayed them, although it is repeated with every heartbeat.
  */
 export function rememberRequest(
   map: ClusterMap,
@@ -115,7 +131,10 @@ export interface NextReturn {
   readonly acting: GroupMember;
 }
 
-/** Groups in which a learner could take a partition over now, and who leads it until then. Few at a time in the whole cluster. */
+/**
+ * Returns the groups in which a learner could take over a partition now, each with its acting primary. It returns only
+ * a few at a time for the whole cluster.
+ */
 export function nextReturns(map: ClusterMap, observed: Observations): readonly NextReturn[] {
   const { k } = map;
   const begun = groupsToBeLetGo(map, observed);
@@ -142,7 +161,10 @@ function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMembe
   return isStillBackup ? [] : left.slice(0, maxConcurrentGroups(map));
 }
 
-/** Whether waiting will not get the leaving member out of all its groups: one would keep fewer than k, and nobody is on the way in. */
+/**
+ * Returns whether the leaving member cannot get out of all its groups by waiting, because one would keep fewer than k
+ * members and no node is about to join it.
+ */
 export function isLeaveRefused(map: ClusterMap, observed: Observations, member: GroupMember): boolean {
   if (!isLeaving(observed, member)) return false;
   return map.groups.some((group) => {
@@ -154,8 +176,8 @@ export function isLeaveRefused(map: ClusterMap, observed: Observations, member: 
 }
 
 /**
- * Whether a node that stops need not wait for others: they could not do without it, but are leaving as well. Where they are only away, as a
- * node is that an orchestrator restarts, it waits for them for a while.
+ * Returns whether a stopping node need not wait for the others, because they cannot do without it but are leaving too.
+ * If they are only down, as when an orchestrator restarts a node, it waits for them for a while.
  */
 export function isStoppedWithOthers(map: ClusterMap, observed: Observations, member: GroupMember): boolean {
   if (!isLeaveRefused(map, observed, member)) return false;
@@ -167,7 +189,7 @@ export function isStoppedWithOthers(map: ClusterMap, observed: Observations, mem
   });
 }
 
-/** A holder whose new life heartbeats and has not begun to learn. */
+/** Returns whether a holder's new incarnation sends heartbeats but has not started to learn. */
 function isReturning(group: Group, observed: Observations, nodeId: Group['holders'][number]): boolean {
   const node = observed.nodes.get(nodeId);
   if (node === undefined) return false;
@@ -181,15 +203,16 @@ function staying(group: Group, observed: Observations): readonly GroupMember[] {
   return group.inSync.filter((member) => remains(observed, member) && !isLeaving(observed, member));
 }
 
-/** Whether the learner's way is free: nobody has to let go, or whoever has to has. */
+/** Returns whether the learner needs no handover, or its acting primary has completed it. */
 export function isHandedOver(group: Group, k: number, observed: Observations, learner: JoiningMember): boolean {
   const acting = actingFor(group, k, learner);
   return acting === undefined || hasLetGo(observed, group, acting);
 }
 
 /**
- * Which groups have to be looked at closely. In a large cluster nearly all are at rest: everybody is in sync, nobody learns, and no holder says
- * or does anything out of the ordinary. Nothing is due for these but what concerns the cluster as a whole. Pure.
+ * Returns the groups that need close examination. In a large cluster nearly all groups are idle: every holder is in
+ * sync, there is no learner, and no holder reports or does anything unusual. Only cluster-wide changes can be due for
+ * those. The function is pure.
  */
 export function restlessGroups({ groups }: ClusterMap, observed: Observations): readonly Group[] {
   const resting = restingIncarnations(observed);
@@ -201,7 +224,7 @@ export function restlessGroups({ groups }: ClusterMap, observed: Observations): 
   });
 }
 
-/** Process lives that heartbeat, ask for nothing, and have nothing asked of them. */
+/** Returns the incarnations that send heartbeats, request nothing, and have no request pending against them. */
 function restingIncarnations(observed: Observations): ReadonlyMap<NodeId, Incarnation> {
   const { nodes, members, removing, overdue, acceptedLosses, timings } = observed;
   const resting = new Map<NodeId, Incarnation>();

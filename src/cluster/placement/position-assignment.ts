@@ -1,15 +1,18 @@
 /**
- * Who gets the places that are free in groups: of the nodes that have no place in the group and room for one more, one in the zone that has
- * fewest holders of the group; of these the one that holds fewest places, and then the first by name. The places of one group go one after the other, each when the one before is taken.
+ * This module assigns the free shard positions of groups. The candidates are the nodes that have no position in the
+ * group and have capacity for one more. It prefers the zone with the fewest holders of the group, then the node that
+ * holds the fewest positions, then the first by name. The positions of one group are assigned one at a time, each after
+ * the previous one has been taken.
  *
- * Changes of several groups are planned from one map. So all free places are given away in one order, each with those before it counted:
- * whoever asks for one group learns what it would get if all were asked for. Pure.
+ * Changes to several groups are planned from one map. All free positions are therefore assigned in one fixed order,
+ * each taking the earlier ones into account, so the result for one group is the same as if all had been requested. The
+ * module is pure.
  */
 import { sortedNodeIds } from '../default-layout.js';
 import { shardPositionsHeld } from './shard-counts.js';
 import { countInZone } from './zones.js';
 
-/** A group as far as its places go. */
+/** The part of a group that describes its shard positions. */
 export interface GroupPositions<Id extends string> {
   readonly id: number;
   readonly holders: readonly Id[];
@@ -18,13 +21,13 @@ export interface GroupPositions<Id extends string> {
 export interface PositionAssignment<Id extends string> {
   readonly group: number;
   readonly holder: Id;
-  /** Undefined: nobody outside the group has room. */
+  /** The new holder, or undefined if no node outside the group has capacity. */
   readonly by: Id | undefined;
 }
 
 /**
- * @param isFree whether the place of that holder in the group is to be given away
- * @param takers who may take places, and how many each has room for, those that it holds included
+ * @param isFree Returns whether that holder's position in the group is to be reassigned.
+ * @param takers The nodes that may receive positions, with the capacity of each, including the positions that it holds.
  */
 export function assignPositions<Id extends string, Group extends GroupPositions<Id>>(
   groups: readonly Group[],

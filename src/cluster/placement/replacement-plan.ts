@@ -1,8 +1,11 @@
 /**
- * Who gets the places of a node that was taken out of the cluster for good (`cluster remove`), or is silent for `--replace-after` (I15), as
- * soon as it is out of the group: the others, each as many as it has room for (position-assignment.ts), who join there as one that comes back with
- * nothing. A holder that is back before keeps its places: to move its share for a restart would cost more than it is worth. One that comes back
- * later holds nothing, and gets its share like one that is added (move-plan.ts). Pure.
+ * This module reassigns the shard positions of a node that was permanently removed (`cluster remove`) or has been
+ * silent for `--replace-after` (I15), as soon as it is out of the group. The other nodes each take as many as they have
+ * capacity for (position-assignment.ts), and join like a node that returns empty.
+ *
+ * A holder that returns earlier keeps its positions, because moving its share for a restart would cost more than it is
+ * worth. A holder that returns later holds nothing, and gets its share like an added node (move-plan.ts). The module is
+ * pure.
  */
 import type { NodeId } from '../../base/ids.js';
 import type { ClusterMap, Group } from '../map/cluster-map.js';
@@ -14,7 +17,9 @@ import { assignPositions } from './position-assignment.js';
 import { isFree, mayTakeShards, shardCapacity } from './shard-counts.js';
 import { zonesOf } from './zones.js';
 
-/** Undefined unless a place of the group is free for good and somebody is there for it. */
+/**
+ * Plans a replacement, or returns undefined unless a position of the group is permanently free and a node can take it.
+ */
 export function planReplacement(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const free = group.holders.filter((holder) => isFree(group, holder, observed));
   if (free.length === 0) return undefined;
@@ -58,18 +63,18 @@ function bySeats(
 }
 
 /**
- * How free places are given away below the cluster version that counts places: whole seats to nodes that hold nothing.
+ * Returns the node that gets a free position, or undefined while there is none. It applies below the cluster version
+ * that counts positions, where whole seats go to nodes that hold nothing.
  *
- * The places that default-layout.ts gives to one node are a *seat*: one in each group, and each position once. Nodes of release 0.1.0 reckon
- * the reserve of their memory for one, so who takes places takes those of one seat and no others. Pure.
- *
- * Who gets that place, which is free; undefined while nobody is there for it.
+ * A *seat* is the set of shard positions that default-layout.ts gives to one node: one in each group, and each position
+ * once. Nodes of release 0.1.0 size their memory reserve for one seat, so a node takes the positions of one seat and no
+ * others. The function is pure.
  */
 function successorOfSeat(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
   return successorOf(map, group, position, observed) ?? newcomerFor(map, group, observed);
 }
 
-/** Who has begun to take the seat of that place. */
+/** Returns the node that has started to take over the seat of that position. */
 function successorOf(map: ClusterMap, group: Group, position: number, observed: Observations): NodeId | undefined {
   const seat = seatOf(map, group, position);
   return sortedNodeIds(observed.members).find((nodeId) => {
@@ -80,8 +85,9 @@ function successorOf(map: ClusterMap, group: Group, position: number, observed: 
 }
 
 /**
- * A spare that holds nothing yet. Changes of several groups are planned from one map: where several nodes are gone it would begin with
- * the seat of one here and of another there. So it begins in the first group that has a place for it, and has the rest when that is applied.
+ * Returns a spare node that holds nothing yet. Changes to several groups are planned from one map, so if several nodes
+ * are gone, the spare could start on different seats in different groups. It therefore starts in the first group that
+ * has a position for it, and gets the rest once that change is applied.
  */
 function newcomerFor(map: ClusterMap, group: Group, observed: Observations): NodeId | undefined {
   const first = map.groups.find((other) =>
@@ -103,7 +109,7 @@ function seatsHeld(map: ClusterMap, nodeId: NodeId): readonly number[] {
   });
 }
 
-/** Which node of the default layout had the place. */
+/** Returns the index of the node that held the position in the default layout. */
 function seatOf({ groups }: ClusterMap, { id }: Group, position: number): number {
   return (id + position) % groups.length;
 }

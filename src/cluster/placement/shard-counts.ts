@@ -1,23 +1,23 @@
-/** How many places nodes have in groups. Pure. */
+/** This module counts the shard positions that nodes hold in groups. It is pure. */
 import type { NodeId } from '../../base/ids.js';
 import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
 import { isAlive, isGivenUp, type Observations } from '../map/observations.js';
 import { isLeaving } from './planned-hand-over.js';
 
-/** Places of one node, by their sort. */
+/** The number of shard positions of one node, by kind. */
 export interface ShardCounts {
   readonly data: number;
   readonly parity: number;
 }
 
-/** Those that it takes as a newcomer included. */
+/** Counts a node's shard positions, including those that it is taking as a newcomer. */
 export function shardCountsOf({ k, groups }: ClusterMap, nodeId: NodeId): ShardCounts {
   const positions = groups.map((group) => shardPositionOf(group, nodeId)).filter((position) => position >= 0);
   const data = positions.filter((position) => position < k).length;
   return { data, parity: positions.length - data };
 }
 
-/** By node; who has none is left out. */
+/** Counts the shard positions held by each node. Nodes with none are omitted. */
 export function shardPositionsHeld<Id extends string>(
   groups: readonly { readonly holders: readonly Id[] }[],
 ): Map<Id, number> {
@@ -26,7 +26,7 @@ export function shardPositionsHeld<Id extends string>(
   return held;
 }
 
-/** Groups in which each node has a place, or takes one. */
+/** Returns, for each node, the groups in which it holds or is taking a shard position. */
 export function groupsByNode({ groups }: ClusterMap): ReadonlyMap<NodeId, readonly Group[]> {
   const byNode = new Map<NodeId, Group[]>();
   for (const group of groups) {
@@ -41,9 +41,10 @@ export function groupsByNode({ groups }: ClusterMap): ReadonlyMap<NodeId, readon
 }
 
 /**
- * Which places of a group have to be given to somebody else, and who may take any. Pure.
+ * The following pure functions decide which positions of a group must be reassigned, and which nodes may take them.
  *
- * Whether the holder does not belong to the cluster any more, or is given up (I15), and is out of the group.
+ * Returns whether the holder is out of the group and either no longer belongs to the cluster or has been given up
+ * (I15).
  */
 export function isFree({ inSync, joining }: Group, holder: NodeId, observed: Observations): boolean {
   const { members } = observed;
@@ -52,14 +53,17 @@ export function isFree({ inSync, joining }: Group, holder: NodeId, observed: Obs
   return ![...inSync, ...joining].some(({ nodeId }) => nodeId === holder);
 }
 
-/** Whether the node is up, and is to stay. */
+/** Returns whether the node is up and is not leaving. */
 export function mayTakeShards(observed: Observations, nodeId: NodeId): boolean {
   const incarnation = observed.nodes.get(nodeId)?.incarnation;
   if (incarnation === undefined || !isAlive(observed, nodeId) || observed.emptying.has(nodeId)) return false;
   return !isLeaving(observed, { nodeId, incarnation });
 }
 
-/** How many places it has room for, those that it holds included: none while it says that these do not fit. */
+/**
+ * Returns how many shard positions the node has capacity for, including those that it holds. It is 0 while the node
+ * reports that those do not fit.
+ */
 export function shardCapacity({ nodes }: Observations, nodeId: NodeId): number {
   const heartbeat = nodes.get(nodeId)?.heartbeat;
   return heartbeat === undefined || heartbeat.refillPaused ? 0 : heartbeat.mostPlaces;

@@ -1,12 +1,16 @@
 /**
- * Zones: what fails together, like the nodes of one machine or rack. Each node says its own (`--zone`). The holders of a group are spread evenly
- * over them, so that a zone that fails takes as few as possible. Pure.
+ * This module handles zones, which are failure domains such as the nodes of one machine or rack. Each node reports its
+ * own zone (`--zone`). The holders of a group are spread evenly over zones, so that a zone failure takes as few of them
+ * as possible. The module is pure.
  */
 import type { NodeId } from '../../base/ids.js';
 import type { GroupReport, MapReport } from '../map/map-report.js';
 import { isAlive, type Observations } from '../map/observations.js';
 
-/** All count as one until every node that is up has said its own: those of release 0.1.0 say none. */
+/**
+ * Returns a lookup of each node's zone. All nodes count as one zone until every node that is up has reported its own;
+ * nodes of release 0.1.0 report none.
+ */
 export function zonesOf(observed: Observations): (nodeId: NodeId) => string {
   const { nodes } = observed;
   for (const [nodeId, { heartbeat }] of nodes) {
@@ -15,7 +19,10 @@ export function zonesOf(observed: Observations): (nodeId: NodeId) => string {
   return (nodeId) => nodes.get(nodeId)?.heartbeat.zone ?? '';
 }
 
-/** With neighbours in different zones as far as it can be: those of each zone, in their order, at equal distances. */
+/**
+ * Orders the nodes so that neighbours are in different zones where possible. The nodes of each zone keep their order
+ * and are spaced evenly.
+ */
 export function inZoneOrder(nodeIds: readonly NodeId[], observed: Observations): readonly NodeId[] {
   const zoneOf = zonesOf(observed);
   const zones = new Map<string, NodeId[]>();
@@ -29,7 +36,7 @@ export function inZoneOrder(nodeIds: readonly NodeId[], observed: Observations):
     .map(({ nodeId }) => nodeId);
 }
 
-/** Zones as numbers, for whoever compares them often. */
+/** Returns a lookup of zones as numbers, for callers that compare them often. */
 export function zoneNumbers(observed: Observations): (nodeId: NodeId) => number {
   const zoneOf = zonesOf(observed);
   const numbers = new Map<string, number>();
@@ -41,7 +48,7 @@ export function zoneNumbers(observed: Observations): (nodeId: NodeId) => number 
   };
 }
 
-/** How many of these nodes are in that zone. */
+/** Counts how many of these nodes are in that zone. */
 export function countInZone<Id extends string>(
   nodeIds: readonly Id[],
   zone: string,
@@ -52,18 +59,18 @@ export function countInZone<Id extends string>(
   return count;
 }
 
-/** How many whole zones may fail in a cluster that serves, by what its nodes report. Pure. */
+/** The node reports from which a pure function derives how many entire zones may fail in a serving cluster. */
 interface ZoneAttendance {
-  /** Of nodes that are up and say their zone. */
+  /** Returns the zone of a node that is up and reports one. */
   readonly zoneOf: (nodeId: string) => string | undefined;
-  /** Nodes that are up and vote, and how many of them it takes. */
+  /** The voters that are up, and how many of them are needed. */
   readonly voters: readonly string[];
   readonly votersNeeded: number;
-  /** Whether this process life of the node is up. */
+  /** Returns whether this incarnation of the node is up. */
   readonly isUp: (nodeId: string, incarnation: number) => boolean;
 }
 
-/** As many as may fail whichever they are, and all nodes in them together. */
+/** Returns how many zones may fail, whichever they are, with all their nodes at the same time. */
 export function zonesMayFail({ groups, k }: MapReport, attendance: ZoneAttendance): number {
   const { zoneOf, voters, votersNeeded, isUp } = attendance;
   const inSync = ({ positions }: GroupReport): readonly string[] =>
@@ -74,7 +81,7 @@ export function zonesMayFail({ groups, k }: MapReport, attendance: ZoneAttendanc
   return Math.max(0, Math.min(zonesToSpare(voters, votersNeeded, zoneOf), ...bearable));
 }
 
-/** How many zones can go, the largest first, with so many nodes left. */
+/** Returns how many zones can fail, largest first, while `needed` nodes remain. */
 function zonesToSpare(nodeIds: readonly string[], needed: number, zoneOf: ZoneAttendance['zoneOf']): number {
   const counts = new Map<string | undefined, number>();
   for (const nodeId of nodeIds) counts.set(zoneOf(nodeId), (counts.get(zoneOf(nodeId)) ?? 0) + 1);

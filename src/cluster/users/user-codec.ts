@@ -1,5 +1,6 @@
 /**
- * Users and their commands as bytes: entries of the Raft log, and snapshots. On disk and on the wire, so a change takes a new format number.
+ * This module encodes users and their commands for Raft log entries and snapshots. The bytes are stored on disk and
+ * sent on the wire, so any change needs a new format number.
  *
  *   command  := ENTRY_KIND.users format(1 byte) kind(1 byte) (user | name)
  *   users    := format(1 byte) count user*
@@ -27,7 +28,7 @@ export function encodeUserCommand(command: UserCommand): Uint8Array<ArrayBuffer>
   return writer.finish();
 }
 
-/** Throws MalformedBytes. */
+/** Decodes a user command. Throws MalformedBytes on invalid input. */
 export function decodeUserCommand(bytes: Uint8Array): UserCommand {
   const reader = new ByteReader(bytes);
   if (reader.uint8() !== ENTRY_KIND.users) throw new MalformedBytes('not a user command');
@@ -55,7 +56,7 @@ export function encodeUsers(users: Users): Uint8Array<ArrayBuffer> {
   return writer.finish();
 }
 
-/** Throws MalformedBytes. */
+/** Decodes the user list. Throws MalformedBytes on invalid input. */
 export function decodeUsers(bytes: Uint8Array): Users {
   const reader = new ByteReader(bytes);
   const format = readFormat(reader, 'list of users', WITHOUT_CHANNELS, FORMAT);
@@ -97,7 +98,10 @@ function readUser(reader: ByteReader, format: number): User {
   return channels.length === 0 ? user : { ...user, channels };
 }
 
-/** Of its own memory: users live longer than the entry or message that they came in, and are copied between threads. */
+/**
+ * Reads bytes into their own memory, because users outlive the entry or message that carried them and are copied
+ * between threads.
+ */
 function readBytes(reader: ByteReader): Uint8Array {
   return copyBytes(reader.lengthAndBytes());
 }

@@ -1,15 +1,17 @@
 /**
- * The users of a cluster, and what each may do. Replicated like the list of nodes: they change only by entries of the Raft log, so they are equal
- * on all nodes at equal index. Without users everybody may do everything.
+ * This module defines the users of a cluster and their permissions. Users are replicated like the member list: they
+ * change only through Raft log entries, so all nodes have the same users at the same index. Without users, every client
+ * may do everything.
  *
- * Invariant: where there are users, one of them may administer the cluster and needs no certificate to show who he is. Whether nodes look at
- * certificates is their own setting, and nobody could change the users any more where they do not.
+ * Invariant: if there are users, one of them is an administrator that can authenticate without a certificate. Each node
+ * has its own setting for checking certificates, and where they are not checked, the users could otherwise never be
+ * changed again.
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { releaseOf } from '../cluster-version.js';
 
-/** Each may do what the ones before may, too. */
+/** The roles. Each includes the permissions of the ones before it. */
 export const ROLES = ['read', 'write', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -17,55 +19,67 @@ export function isRole(text: string): text is Role {
   return (ROLES as readonly string[]).includes(text);
 }
 
-/** Of a password: scrypt with this salt and cost gives the hash. */
+/** A password hash, computed by scrypt with this salt and cost. */
 export interface PasswordHash {
   readonly salt: Uint8Array;
-  /** Logarithm of scrypt's N. */
+  /** The logarithm of scrypt's N. */
   readonly cost: number;
   readonly hash: Uint8Array;
 }
 
 export interface User {
-  /** Also the common name of the certificate by which he can show who he is. */
+  /** The user's name, which is also the common name of a certificate that authenticates the user. */
   readonly name: string;
   readonly role: Role;
-  /** Of the keys that he may read and write; none: all keys. */
+  /** The prefixes of the keys that the user may read and write. An empty list allows all keys. */
   readonly prefixes: readonly Uint8Array[];
-  /** Patterns of the channels that he may use, one at least; left out: those whose names begin as his keys do. From cluster version 5 on. */
+  /**
+   * One or more patterns of the channels that the user may use. If it is omitted, the key prefixes also apply to
+   * channel names. It is used from cluster version 5 on.
+   */
   readonly channels?: readonly Uint8Array[];
-  /** Any of them is right, so that a password can be changed while programs still use the old one. None: only a certificate is. */
+  /**
+   * The valid passwords. Any of them is accepted, so a password can be rotated while clients still use the old one. If
+   * there are none, only a certificate is accepted.
+   */
   readonly passwords: readonly PasswordHash[];
-  /** Whoever says nothing of himself is this user. Only of DEFAULT_USER, and only without passwords. */
+  /**
+   * Whether unauthenticated clients act as this user. This is allowed only for DEFAULT_USER, and only without
+   * passwords.
+   */
   readonly needsNoPassword: boolean;
 }
 
-/** Ascending by name. */
+/** The users in ascending order of name. */
 export type Users = readonly User[];
 
 export const NO_USERS: Users = [];
 
-/** Who is meant by whoever names no user: Redis' clients send a password alone. */
+/** The user that is assumed when a client names none, as Redis clients do when they send only a password. */
 export const DEFAULT_USER = 'default';
 
 export type UserCommand =
   | { readonly type: 'set-user'; readonly user: User }
   | { readonly type: 'remove-user'; readonly name: string };
 
-/** What somebody asks for. What it leaves out, a user who is there already keeps. */
+/** A requested change to a user. An existing user keeps the settings that it omits. */
 export interface UserChange {
   readonly name: string;
   readonly role?: Role;
   readonly prefixes?: readonly Uint8Array[];
-  /** None: as his keys again. */
+  /** The channel patterns. An empty list makes channels follow the key prefixes again. */
   readonly channels?: readonly Uint8Array[];
-  /** `replace`: the new password is the only one; `add`: those that he has go on; `none`: see User.passwords and needsNoPassword. */
+  /**
+   * The password change: `replace` makes the new password the only one, and `add` keeps the existing ones valid. For
+   * `none`, see User.passwords and needsNoPassword.
+   */
   readonly password?: { readonly type: 'replace' | 'add'; readonly hash: PasswordHash } | { readonly type: 'none' };
 }
 
-/** Before it there were no users in the log, and its snapshots had no room for them. */
+/** The first cluster version whose log and snapshots can contain users. */
 const FIRST_VERSION_WITH_USERS = 2;
 
-/** Throws NOT_ENOUGH_NODES while a member may run a release that does not know users. */
+/** Throws NOT_ENOUGH_NODES while any member may be running a release that does not support users. */
 export function requireUsers(clusterVersion: number): void {
   if (clusterVersion >= FIRST_VERSION_WITH_USERS) return;
   const release = releaseOf(FIRST_VERSION_WITH_USERS);
@@ -75,7 +89,7 @@ export function requireUsers(clusterVersion: number): void {
   );
 }
 
-/** No spaces: neither Redis' clients nor URLs could name him. */
+/** Checks a user name. Spaces are not allowed, because neither Redis clients nor URLs could express them. */
 export function isUserName(text: string): boolean {
   return /^\w[\w.@-]{0,63}$/.test(text);
 }
@@ -88,7 +102,7 @@ export function applyUserCommand(users: Users, command: UserCommand): Users {
   return leavesNoAdmin(after) ? users : after;
 }
 
-/** Whether nobody could change these users any more. The command that would lead there has no effect. */
+/** Returns whether these users could never be changed again. A command that would lead to this has no effect. */
 function leavesNoAdmin(users: Users): boolean {
   return users.length > 0 && !users.some(isInCharge);
 }
@@ -97,7 +111,7 @@ function isInCharge({ role, passwords, needsNoPassword }: User): boolean {
   return role === 'admin' && (passwords.length > 0 || needsNoPassword);
 }
 
-/** What makes of `users` what `change` asks for. Throws INVALID_ARGUMENT. */
+/** Returns the command that applies `change` to `users`. Throws INVALID_ARGUMENT if the change is invalid. */
 export function planUserChange(users: Users, change: UserChange): UserCommand {
   const { name, password } = change;
   if (!isUserName(name)) {
@@ -126,7 +140,10 @@ export function planUserChange(users: Users, change: UserChange): UserCommand {
   return checked(users, { type: 'set-user', user });
 }
 
-/** Throws INVALID_ARGUMENT; NOT_FOUND when there is no such user. */
+/**
+ * Returns the command that removes a user. Throws NOT_FOUND if there is no such user, and INVALID_ARGUMENT if the
+ * removal is not allowed.
+ */
 export function planUserRemoval(users: Users, name: string): UserCommand {
   if (!users.some((user) => user.name === name)) {
     throw new DcacheError('NOT_FOUND', `there is no user ${name}; see \`dcache user list\``);

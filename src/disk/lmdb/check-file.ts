@@ -1,12 +1,13 @@
 /**
- * Looks through an lmdb file before lmdb maps it. lmdb trusts its file: a page beyond the end kills the process with SIGBUS, a
- * page of garbage may send it anywhere, and no message would tell the operator why. So every page that lmdb can reach from the
- * current meta page is checked for being what its parent says: in the file, numbered as expected, of the right kind, with all
- * its nodes inside. What the records say is checked by their own checksums once lmdb has the file open; what the free list says is
- * taken on trust.
+ * This module validates an lmdb file before lmdb maps it. lmdb trusts its file: a page beyond the end kills the process
+ * with SIGBUS, a page of garbage may send it anywhere, and no message would tell the operator why. Every page that lmdb
+ * can reach from the current meta page is therefore checked against its parent: it must be inside the file, have the
+ * expected number and kind, and contain all its nodes. The records are verified by their own checksums once lmdb has
+ * opened the file. The contents of the free list are trusted.
  *
- * The layout is that of mdb.c as lmdb-js builds it (data version 2, little-endian, 64-bit): MDB_page_header, MDB_meta, MDB_db,
- * MDB_node, MDB_ovpage. Only what this project's single unnamed database uses is accepted: no duplicates, no named databases.
+ * The layout is that of mdb.c as lmdb-js builds it (data version 2, little-endian, 64-bit): MDB_page_header, MDB_meta,
+ * MDB_db, MDB_node, MDB_ovpage. Only what this project's single unnamed database uses is accepted: no duplicates and no
+ * named databases.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 
@@ -19,7 +20,10 @@ const META_PAGES = 2;
 const PAGE_HEADER_BYTES = 24;
 const PAGE_NUMBER = 0;
 const PAGE_FLAGS = 18;
-/** End of the node pointers, counted from the end of the header; on an overflow page, with the next field, their number. */
+/**
+ * The offset of the field that holds the end of the node pointers, counted from the end of the header. On an overflow
+ * page, this field and the next hold the page count.
+ */
 const PAGE_LOWER = 20;
 const PAGE_UPPER = 22;
 const OVERFLOW_PAGES = 20;
@@ -43,12 +47,15 @@ const NODE_HEADER_BYTES = 8;
 const NODE_BIG_DATA = 0x01;
 const OVERFLOW_REFERENCE_BYTES = 24;
 
-/** The file is not one that lmdb can be trusted with. The message follows "the database file". */
+/** Signals a file that lmdb cannot safely open. The message continues the phrase "the database file". */
 export class DamagedFile extends Error {
   override readonly name = 'DamagedFile';
 }
 
-/** Reads every page of the current state once. @throws DamagedFile, or the error of the file system */
+/**
+ * Reads every page of the current state once.
+ * @throws DamagedFile, or a file system error.
+ */
 export function checkDatabaseFile(path: string): void {
   const fd = openSync(path, 'r');
   try {
@@ -62,7 +69,7 @@ class PageWalk {
   private readonly fd: number;
   private readonly fileBytes: number;
   private pageBytes = MIN_PAGE_BYTES;
-  /** One bit a page: reached already. Each is reachable once. */
+  /** One bit per page, set when the page has been visited. Each page must be reachable only once. */
   private reached = new Uint8Array(0);
 
   constructor(fd: number, fileBytes: number) {
@@ -86,7 +93,7 @@ class PageWalk {
     }
   }
 
-  /** The meta page of the newest transaction, as lmdb picks it. */
+  /** Returns the meta page of the newest transaction, chosen as lmdb chooses it. */
   private currentMeta(): Buffer {
     if (this.fileBytes === 0) fail('is empty');
     const first = this.readMeta(0);
@@ -145,7 +152,7 @@ class PageWalk {
     if (flags & NODE_BIG_DATA) this.checkOverflow(Number(node.readBigUInt64LE(dataStart)), dataBytes);
   }
 
-  /** A value too large for a leaf: a run of pages of which only the first has a header. */
+  /** Checks a value that is too large for a leaf. It occupies a run of pages, of which only the first has a header. */
   private checkOverflow(number: number, dataBytes: number): void {
     const header = this.readPage(number, PAGE_HEADER_BYTES);
     const needed = Math.ceil((PAGE_HEADER_BYTES + dataBytes) / this.pageBytes);

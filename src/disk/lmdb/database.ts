@@ -1,4 +1,4 @@
-/** How this project uses lmdb: the files and the options. */
+/** This module defines the files and options with which this project uses lmdb. */
 import { open, type RootDatabase } from 'lmdb';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,10 +7,13 @@ export type LogDatabase = RootDatabase<Buffer, Buffer>;
 
 export const DATABASE_FILE = 'data.mdb';
 const LOCK_FILE = 'lock.mdb';
-/** At least what lmdb makes it for its default number of readers. */
+/** The size of the lock file, which is at least what lmdb gives it for its default number of readers. */
 const LOCK_FILE_BYTES = 16_384;
 
-/** Without `overlappingSync` a synchronous transaction is durable when it returns, as in plain lmdb. */
+/**
+ * Opens the database. Without `overlappingSync`, a synchronous transaction is durable when it returns, as in plain
+ * lmdb.
+ */
 export function openLmdb(place: string): LogDatabase {
   return open<Buffer, Buffer>({
     path: place,
@@ -23,7 +26,10 @@ export function openLmdb(place: string): LogDatabase {
   });
 }
 
-/** lmdb writes to its lock file through a mapping, which on a full disk kills the process unless the file has its blocks. */
+/**
+ * Preallocates the lock file. lmdb writes to it through a memory mapping, which kills the process on a full disk unless
+ * the file's blocks are allocated.
+ */
 export function allocateLockFile(place: string): void {
   const path = join(place, LOCK_FILE);
   if (existsSync(path)) return;

@@ -1,10 +1,13 @@
-/** What the errors of lmdb and of the file system mean to the operator of a node. */
+/** This module translates lmdb and file system errors into errors for the operator of a node. */
 import { closeSync, fstatSync, openSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { isRecord } from './records.js';
 
-/** lmdb.h, "Return Codes". lmdb-js passes these and the system's error numbers on as a numeric `code`. */
+/**
+ * The error numbers from lmdb.h, "Return Codes". lmdb-js passes these and the system's error numbers on as a numeric
+ * `code`.
+ */
 const MDB = {
   pageNotFound: -30797,
   corrupted: -30796,
@@ -15,7 +18,7 @@ const MDB = {
   problem: -30779,
 } as const;
 
-/** An error of the system under both of its codes: Node's name, and the number that comes through lmdb. */
+/** Returns both codes of each system error: Node's name, and the number that lmdb passes on. */
 const system = (...names: (keyof typeof constants.errno)[]): unknown[] =>
   names.flatMap((name) => [name, constants.errno[name]]);
 
@@ -31,18 +34,24 @@ const CORRUPT_CODES: ReadonlySet<unknown> = new Set([
 ]);
 const PROBE_BYTES = 4_096;
 
-/** fsync(2), read(2): a disk that fails, also for a moment, as those behind a network do. What it holds may be intact. */
+/**
+ * The codes of a failing disk (fsync(2), read(2)). The failure may be transient, as with network disks, and the data
+ * may be intact.
+ */
 const FAILED_CODES: ReadonlySet<unknown> = new Set(system('EIO'));
 
 const WAY_OUT =
   'remove it so that this node rejoins and resyncs from its peers, or restore a backup if there are no peers';
 
-/** The data in `folder` cannot be used. `what` is a sentence; the way out is added. */
+/** Returns the error for unusable data in `folder`. `what` is a sentence, to which the remedy is appended. */
 export function dataCorrupt(folder: string, what: string, cause?: unknown, wayOut = WAY_OUT): DcacheError {
   return new DcacheError('DATA_CORRUPT', `data directory ${folder}: ${what}; ${wayOut}`, { cause });
 }
 
-/** `error`, which came up while the log in `folder` was being `doing`, as what it means. A DcacheError stays itself. */
+/**
+ * Translates an `error` that occurred during the operation `doing` on the log in `folder`. A DcacheError is returned
+ * unchanged.
+ */
 export function diskError(folder: string, doing: string, error: unknown): DcacheError {
   if (error instanceof DcacheError) return error;
   const code = isRecord(error) ? error['code'] : undefined;
@@ -64,16 +73,16 @@ export function diskError(folder: string, doing: string, error: unknown): Dcache
 }
 
 /**
- * As `diskError`, for a failed write to the database at `path`. lmdb calls a write that was cut short EIO, full disk or not; so the
- * disk is asked again, with a page after the end of the file, which belongs to no state of the database. There must be no
- * write to the database afterwards.
+ * Translates a failed write to the database at `path`, like `diskError`. lmdb reports a short write as EIO whether or
+ * not the disk is full, so this probes the disk by writing a page after the end of the file, which belongs to no
+ * database state. The database must not be written afterwards.
  */
 export function writeError(folder: string, path: string, doing: string, error: unknown): DcacheError {
   const cutShort = isRecord(error) && error['code'] === constants.errno.EIO;
   return diskError(folder, doing, (cutShort ? writeProbe(path) : undefined) ?? error);
 }
 
-/** The error of writing a page at the end of the file; undefined when that succeeds. */
+/** Writes a page at the end of the file and returns the error, or undefined on success. */
 function writeProbe(path: string): unknown {
   try {
     const fd = openSync(path, 'r+');

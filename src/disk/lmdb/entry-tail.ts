@@ -1,27 +1,28 @@
 /**
- * The newest entries of the log in memory, so that replication to followers that keep up never reads the disk. Contiguous
- * up to the last entry of the log; older ones leave when the bytes pass the bound, but the last entry always stays.
+ * This module caches the newest log entries in memory, so that replication to followers that keep up never reads the
+ * disk. The entries are contiguous up to the end of the log. Older ones are dropped when the size exceeds the limit,
+ * but the last entry always stays.
  */
 import { assert } from '../../base/assert.js';
 import { entryBytes } from '../../raft/entry-size.js';
 import type { Entry } from '../../raft/types.js';
 
-/** The list is packed when so many places at its front are empty, and they are half of it. */
+/** The list is compacted when this many slots at its front are empty and they make up half of it. */
 const PACK_THRESHOLD = 1_024;
 
 export class EntryTail {
   private readonly maxBytes: number;
-  /** `list[head]` is the oldest entry kept; places before it are empty. */
+  /** `list[head]` is the oldest retained entry. The elements before it are empty. */
   private list: (Entry | undefined)[] = [];
   private head = 0;
   private bytes = 0;
 
-  /** @param maxBytes bound on the sum of entryBytes */
+  /** @param maxBytes The limit on the sum of entryBytes. */
   constructor(maxBytes: number) {
     this.maxBytes = maxBytes;
   }
 
-  /** Index of the oldest entry kept; undefined when there is none. */
+  /** Returns the index of the oldest cached entry, or undefined if there is none. */
   firstIndex(): number | undefined {
     return this.list[this.head]?.index;
   }
@@ -31,7 +32,7 @@ export class EntryTail {
     return first === undefined || index < first ? undefined : this.list[this.head + index - first];
   }
 
-  /** Adds `entry`, in place of the one with its index and all after it. */
+  /** Adds `entry`, replacing the entry at its index and all later ones. */
   push(entry: Entry): void {
     this.cutFrom(entry.index);
     assert(this.list.length === this.head || this.list.at(-1)?.index === entry.index - 1, 'the tail is contiguous');
@@ -40,7 +41,7 @@ export class EntryTail {
     while (this.bytes > this.maxBytes && this.list.length - this.head > 1) this.dropOldest();
   }
 
-  /** Forgets the entries from `index` on. */
+  /** Drops the entries from `index` on. */
   cutFrom(index: number): void {
     for (let last = this.list.at(-1); last !== undefined && last.index >= index; last = this.list.at(-1)) {
       this.bytes -= entryBytes(last);
@@ -49,7 +50,7 @@ export class EntryTail {
     if (this.list.length === this.head) this.clear();
   }
 
-  /** Forgets the entries up to `index`. */
+  /** Drops the entries up to and including `index`. */
   dropThrough(index: number): void {
     for (let first = this.firstIndex(); first !== undefined && first <= index; first = this.firstIndex()) {
       this.dropOldest();

@@ -1,17 +1,20 @@
 /**
- * One process per data folder: two that write one Raft log would be two nodes with one vote. A folder is claimed before its database is
- * opened, since that alone may damage the log of who has it open: lmdb-js (3.5.6, mdb_env_open2) sets the number of the newest
- * transaction, which all processes share, to what it has read from the file some time before.
+ * This module ensures that only one process uses a data directory; two processes that wrote one Raft log would be two
+ * nodes with one vote. The directory is claimed before its database is opened, because opening alone may damage the log
+ * of a process that has it open: lmdb-js (3.5.6, mdb_env_open2) sets the newest transaction number, which all processes
+ * share, to a value that it read from the file earlier.
  *
- * Node has no flock, and a lock file cannot be taken over from a dead owner without a race. So each process puts a file of its own,
- * whose name says whose it is, and only then looks for others. Who finds no other live one holds the folder: of two, at least the
- * later one finds the other (the flags of Dekker's algorithm; Dijkstra, "Cooperating sequential processes", 1965, section 2.1). Where
- * several find each other before one holds the folder, all withdraw but the first by nonce, which waits for that.
+ * Node has no flock, and a lock file cannot be taken over from a dead owner without a race. Each process therefore
+ * creates its own claim file, whose name identifies it, and only then looks for others. A process that finds no other
+ * live claim holds the directory. Of two processes, at least the later one sees the other (the flags of Dekker's
+ * algorithm; Dijkstra, "Cooperating sequential processes", 1965, section 2.1). If several see each other before one
+ * holds the directory, all withdraw except the one with the lowest nonce, which waits for them.
  *
- * A claim is alive while the thread that has put it runs, which has an id like a process and was started at a certain tick of a certain
- * boot. So whoever follows a thread that died with the folder open goes on, and a second node in one process is refused. Elsewhere
- * than on Linux the process alone decides, and other threads of this one are not seen. Processes must see each other's ids: a
- * folder must not be shared between containers or hosts.
+ * A claim is alive while the thread that created it runs. A thread is identified by its id, which is like a process id,
+ * and by the boot and tick at which it started. The successor of a thread that died with the directory open can
+ * therefore proceed, and a second node in one process is refused. On systems other than Linux only the process is
+ * checked, and other threads of this process are not seen. Processes must see each other's ids, so a directory must not
+ * be shared between containers or hosts.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -24,19 +27,22 @@ import { isRecord } from './records.js';
 interface Claim {
   readonly path: string;
   readonly pid: number;
-  /** Id of the thread; where the system does not tell, the pid. */
+  /** The thread id, or the pid if the system does not report thread ids. */
   readonly task: number;
-  /** Boot and tick at which the thread was started; empty where the system does not tell. */
+  /** The boot and the tick at which the thread started; empty if the system does not report them. */
   readonly started: string;
-  /** Tells two claims of one thread apart. */
+  /** Distinguishes two claims by the same thread. */
   readonly nonce: string;
 }
 
-/** Of a file `claim-PID-TASK-STARTED-NONCE`, which is empty until its thread holds the folder. */
+/**
+ * The name pattern of a claim file, `claim-PID-TASK-STARTED-NONCE`. The file is empty until its thread holds the
+ * directory.
+ */
 const CLAIM_NAME = /^claim-(\d+)-(\d+)-(\w*)-([0-9a-f]+)$/;
 const HOLDS = 'holds';
 
-/** Others that have put their claim at the same time withdraw within moments, unless they are stopped. */
+/** The polling interval for rival claims. Concurrent claimants withdraw within moments unless they are suspended. */
 const LOOK_AGAIN_MS = 5;
 const MAX_WAIT_MS = 5_000;
 
@@ -44,8 +50,8 @@ const MAX_WAIT_MS = 5_000;
 const heldHere = new Set<string>();
 
 /**
- * Makes the folder if need be, and claims it. Resolves with what releases it, to be called when everything in it is closed.
- * Rejects with NODE_ID_IN_USE when a live process has it, and with the errors of the file system.
+ * Creates the directory if necessary and claims it. Resolves with a release function, to be called once everything in
+ * the directory is closed. Rejects with NODE_ID_IN_USE if a live process holds it, or with a file system error.
  */
 export async function claimFolder(folder: string): Promise<() => void> {
   makeDurableFolder(folder);
@@ -84,7 +90,10 @@ function claimsOf(folder: string): Claim[] {
   });
 }
 
-/** Resolves with who has the folder, or undefined when it is `own`'s, which has been put before. */
+/**
+ * Resolves with the rival claim that gets the directory, or with undefined if `own` gets it. The file of `own` must
+ * already exist.
+ */
 async function rivalOf(own: Claim, folder: string): Promise<Claim | undefined> {
   const endMs = performance.now() + MAX_WAIT_MS;
   for (;;) {
@@ -127,11 +136,11 @@ function isAlive({ task, started, nonce }: Claim): boolean {
 interface TaskStat {
   readonly task: number | undefined;
   readonly state: string;
-  /** Letters and digits. */
+  /** The thread's start time, encoded as letters and digits. */
   readonly started: string;
 }
 
-/** Of a thread or a process by its id, or of this thread; empty on systems that do not tell. */
+/** Returns the status of a thread or process by id, or of this thread. It is empty on systems that do not expose it. */
 function statOf(task: number | 'thread-self'): TaskStat {
   const stat = readOrEmpty(`/proc/${task}/stat`);
   // The command, second of the fields of proc(5), may itself hold spaces and parentheses.

@@ -1,12 +1,13 @@
 /**
- * One batch of the journal (journal.ts) as bytes. All integers are big-endian:
+ * This module encodes one batch of the journal (journal.ts) as a frame. All integers are big-endian:
  *
  *   head       CRC-32C:u32 (of all that follows in head and directory) id:u64 sequence:u32 first-replaced:u64 records:u32 bytes:u32
  *   directory  for each record: key-length:u32 value-length:u32
  *   records    key and value, as they go into the database (records.ts), each with its own CRC-32C
  *   padding    zeros, to a multiple of 8 bytes
  *
- * The checksum of the head covers the lengths and each record covers itself, so the bytes of a large entry are summed up once.
+ * The head's checksum covers the lengths and each record has its own, so the bytes of a large entry are checksummed
+ * only once.
  */
 import { crc32c } from '../../base/crc32c.js';
 import { isSealed } from './records.js';
@@ -17,11 +18,11 @@ export interface JournalRecord {
 }
 
 export interface JournalFrame {
-  /** Of the round of the journal that it is part of, below 2^48. */
+  /** The id of the journal round that the frame belongs to, below 2^48. */
   readonly id: number;
-  /** Counts the frames of the round, from 0. */
+  /** The number of the frame within its round, from 0. */
   readonly sequence: number;
-  /** Entries from this index on, as far as there were any, are replaced by those in `records`. */
+  /** The index from which any existing entries are replaced by those in `records`. */
   readonly firstReplaced: number;
   readonly records: readonly JournalRecord[];
 }
@@ -37,14 +38,14 @@ const HEAD_BYTES = 32;
 const DIRECTORY_ENTRY_BYTES = 8;
 const U32 = 2 ** 32;
 
-/** Length of the frame of these records, padding included. */
+/** Returns the length of a frame with these records, including padding. */
 export function frameBytes(records: readonly JournalRecord[]): number {
   let bytes = HEAD_BYTES + DIRECTORY_ENTRY_BYTES * records.length;
   for (const { key, value } of records) bytes += key.length + value.length;
   return Math.ceil(bytes / ALIGNMENT_BYTES) * ALIGNMENT_BYTES;
 }
 
-/** A new buffer; the records are copied into it. */
+/** Encodes a frame into a new buffer, copying the records. */
 export function encodeFrame({ id, sequence, firstReplaced, records }: JournalFrame): Buffer {
   const bytes = frameBytes(records);
   const frame = Buffer.allocUnsafe(bytes);
@@ -69,12 +70,12 @@ export function encodeFrame({ id, sequence, firstReplaced, records }: JournalFra
   return frame;
 }
 
-/** A frame as it was found, `bytes` long. Its records share the memory that it was read from. */
+/** A decoded frame with its length in `bytes`. Its records share the memory that it was read from. */
 export interface FoundFrame extends JournalFrame {
   readonly bytes: number;
 }
 
-/** The whole frame at offset `at`; undefined where there is none, or a part of one. */
+/** Decodes the frame at offset `at`. Returns undefined if there is none or it is incomplete. */
 export function decodeFrame(journal: Buffer, at: number): FoundFrame | undefined {
   const head = decodeHead(journal, at);
   if (head === undefined) return undefined;
@@ -95,8 +96,8 @@ export function decodeFrame(journal: Buffer, at: number): FoundFrame | undefined
 }
 
 /**
- * Whether the head of a frame of round `id` with a sequence of at least `sequence` lies anywhere from offset `from` on. `id` is drawn
- * at random, so that no value that a client sets looks like one.
+ * Returns whether a frame head of round `id` with a sequence of at least `sequence` occurs anywhere from offset `from`
+ * on. `id` is random, so no value written by a client can look like such a head.
  */
 export function hasLaterHead(journal: Buffer, from: number, id: number, sequence: number): boolean {
   const wanted = Buffer.allocUnsafe(8);
@@ -114,7 +115,7 @@ interface Head {
   readonly firstReplaced: number;
   readonly recordCount: number;
   readonly bytes: number;
-  /** From the beginning of the frame. */
+  /** The end of the head, as an offset from the start of the frame. */
   readonly headEnd: number;
 }
 

@@ -1,16 +1,17 @@
 /**
- * The journal in front of the log's database: what Raft appends is first written here, one frame a batch, with a single flush, and
- * goes into lmdb later, many batches in one transaction. A commit of lmdb flushes twice, the pages and then the meta page; a frame
- * is one write into blocks that the file has already, and one fdatasync.
+ * This module is the write-ahead journal in front of the log database. Raft's appends are first written here, one frame
+ * and one flush per batch, and later move into lmdb, many batches per transaction. An lmdb commit flushes twice, first
+ * the pages and then the meta page, whereas a frame is one write into preallocated blocks and one fdatasync.
  *
- * The file has a fixed length and is used in rounds. A round has an id, which the database names; frames begin at offset 0 and count
- * from sequence 0, and each is durable before the next is written. The transaction that takes a round's frames into the database names
- * the next id in it; that ends the round. So, whenever the process or the machine dies:
+ * The file has a fixed length and is reused in rounds. A round has an id, which the database records. Frames start at
+ * offset 0 and sequence 0, and each is durable before the next is written. The transaction that moves a round's frames
+ * into the database also records the next id, which ends the round. So whenever the process or the machine dies:
  *
- * - the frames of the round that the database names, in sequence from offset 0, are what the database lacks;
- * - whatever else is in the file is of an ended round, or a frame that was being written and that nobody relies on;
- * - a frame behind a damaged one shows that the damaged one had been durable: the log is refused. Damage to the last frame cannot be
- *   told from a write that was cut short.
+ * - The frames of the round that the database records, in sequence from offset 0, are exactly what the database lacks.
+ * - Anything else in the file belongs to a finished round, or to a frame that was being written and that nothing relies
+ *   on.
+ * - A frame after a damaged one proves that the damaged one had been durable, so the log is refused. Damage to the last
+ *   frame cannot be distinguished from a torn write.
  */
 import { randomInt } from 'node:crypto';
 import { closeSync, fdatasyncSync, fstatSync, fsyncSync, openSync, readSync, writeSync } from 'node:fs';
@@ -22,7 +23,10 @@ export const JOURNAL_FILE = 'journal';
 
 const MAX_ID = 2 ** 48 - 1;
 
-/** Makes the file, zeroed and durable but for its name in the folder. Returns what the database has to say of it. */
+/**
+ * Creates the zero-filled file, which is durable except for its directory entry. Returns the round that the database
+ * must record.
+ */
 export function createJournal(path: string, fileBytes: number): JournalRound {
   const fd = openSync(path, 'wx', 0o600);
   try {
@@ -34,7 +38,7 @@ export function createJournal(path: string, fileBytes: number): JournalRound {
   return newRound(fileBytes);
 }
 
-/** With an id that no earlier round has had, and that nobody can guess. */
+/** Returns a round with an unguessable id that no earlier round has had. */
 function newRound(fileBytes: number): JournalRound {
   return { id: randomInt(1, MAX_ID), fileBytes };
 }
@@ -46,18 +50,21 @@ export class Journal {
   private sequence = 0;
   private position = 0;
 
-  /** @throws the error of the file system when there is none */
+  /** @throws A file system error if the file does not exist. */
   constructor(path: string) {
     this.fd = openSync(path, 'r+');
     this.lengthBytes = fstatSync(this.fd).size;
   }
 
-  /** The round that the next transaction of the database begins by naming it. */
+  /** Returns the round that the next database transaction starts by recording it. */
   nextRound(): JournalRound {
     return newRound(this.lengthBytes);
   }
 
-  /** The frames of a round, in order. @throws DamagedRecord */
+  /**
+   * Returns the frames of a round in order.
+   * @throws DamagedRecord if the journal is truncated or damaged.
+   */
   read({ id, fileBytes }: JournalRound): readonly FoundFrame[] {
     if (this.lengthBytes !== fileBytes) throw new DamagedRecord(`has ${this.lengthBytes} of its ${fileBytes} bytes`);
     const journal = Buffer.allocUnsafe(this.lengthBytes);
@@ -76,24 +83,26 @@ export class Journal {
     return frames;
   }
 
-  /** Begins a round: the database names it, and holds all that was in the round before. */
+  /** Starts a round. The database must already record it and contain everything from the previous round. */
   begin({ id }: JournalRound): void {
     this.id = id;
     this.sequence = 0;
     this.position = 0;
   }
 
-  /** Whether a frame of these records can still be written in this round. */
+  /** Returns whether a frame with these records still fits in this round. */
   hasSpace(records: readonly JournalRecord[]): boolean {
     return this.position + frameBytes(records) <= this.lengthBytes;
   }
 
-  /** Whether it could in an empty one. */
+  /** Returns whether a frame with these records would fit in an empty round. */
   fitsRound(records: readonly JournalRecord[]): boolean {
     return frameBytes(records) <= this.lengthBytes;
   }
 
-  /** Writes the next frame, for which there is room. It is durable when this returns; after an error nothing more may be written. */
+  /**
+   * Writes the next frame, which must fit. It is durable when this returns. Nothing more may be written after an error.
+   */
   append(firstReplaced: number, records: readonly JournalRecord[]): void {
     const frame = encodeFrame({ id: this.id, sequence: this.sequence, firstReplaced, records });
     writeAll(this.fd, frame, this.position);

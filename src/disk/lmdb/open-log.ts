@@ -1,6 +1,7 @@
 /**
- * Opens the log of a data folder: makes a new one where there is none, takes over what is in order, and refuses the rest with the
- * reason. A log that cannot be read is never replaced by an empty one: that would be a node that has forgotten its vote.
+ * This module opens the log of a data directory. It creates a log if there is none, opens an intact one, and refuses
+ * anything else with a reason. An unreadable log is never replaced by an empty one, because the node would then have
+ * forgotten its vote.
  */
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -30,26 +31,26 @@ import {
 const LOG_FOLDER = 'log';
 
 export interface OpenLogOptions {
-  /** The node's data folder, made if need be. The log lies in `log` below it. */
+  /** The node's data directory, which is created if necessary. The log is in its subdirectory `log`. */
   readonly folder: string;
-  /** Bound on the bytes of the newest entries kept in memory; LIMITS.maxLogTailBytes in a node. */
+  /** The limit on the bytes of recent entries cached in memory; LIMITS.maxLogTailBytes in a node. */
   readonly maxTailBytes: number;
-  /** Length of the journal that a new log gets; LIMITS.journalBytes in a node. */
+  /** The journal size for a new log; LIMITS.journalBytes in a node. */
   readonly journalBytes: number;
-  /** Is called with its approximate size before each write that waits for the disk, and with 0 after it. */
+  /** Called before each write that waits for the disk, with its approximate size, and again afterwards with 0. */
   readonly onWriting?: (bytes: number) => void;
 }
 
 export interface OpenLog {
   readonly log: RaftLog;
-  /** Releases the folder. The log must not be used any more. */
+  /** Releases the directory. The log must not be used afterwards. */
   readonly close: () => Promise<void>;
 }
 
 /**
- * Reads and checks the whole log, so it takes time in proportion to it (about 1 s per GB).
- * @throws DcacheError DATA_CORRUPT when the folder holds something else than an intact log of this format version;
- * NODE_ID_IN_USE when a live process has it open; DISK_FULL or CONFIG_INVALID when it cannot be written
+ * Opens the log. It reads and verifies the whole log, so the time is proportional to its size (about 1 s per GB).
+ * @throws DcacheError DATA_CORRUPT if the directory holds anything but an intact log of this format version;
+ *   NODE_ID_IN_USE if a live process has it open; DISK_FULL or CONFIG_INVALID if it cannot be written.
  */
 export async function openRaftLog(options: OpenLogOptions): Promise<OpenLog> {
   const { folder } = options;
@@ -93,7 +94,7 @@ async function openClaimed(options: OpenLogOptions, release: () => void): Promis
   }
 }
 
-/** Undone when it throws. */
+/** Replays the journal and reads the log. Its changes are rolled back if it throws. */
 function takeUp(
   database: LogDatabase,
   journal: Journal,
@@ -124,7 +125,7 @@ function openJournal(folder: string, path: string): Journal {
   }
 }
 
-/** A folder that was closed has everything in its database. */
+/** Closes the log after emptying the journal, so a cleanly closed directory has everything in its database. */
 async function closeLog(
   log: LmdbRaftLog,
   database: LogDatabase,
@@ -159,10 +160,11 @@ function openError(folder: string, error: unknown): Error {
 const UNFINISHED_PREFIX = 'log-unfinished-';
 
 /**
- * Makes an empty log. It is made in a folder beside its place and renamed, so that a crash half-way leaves nothing that looks
- * like a log, and a folder `log` without a whole database in it is always damage.
+ * Creates an empty log at `place` with a journal of the given size. This process must have claimed the parent
+ * directory.
  *
- * Makes the log in `place`, in a folder that this process has claimed, with a journal of this length.
+ * The log is built in a sibling directory and then renamed. A crash part-way therefore leaves nothing that looks like a
+ * log, and a `log` directory without a complete database always indicates damage.
  */
 export async function createLog(place: string, journalBytes: number): Promise<void> {
   const parent = dirname(place);
@@ -187,7 +189,7 @@ export async function createLog(place: string, journalBytes: number): Promise<vo
   syncFolder(parent);
 }
 
-/** What is left of creations that were cut short. Only who has claimed the folder may do this. */
+/** Removes the leftovers of interrupted creations. Only the process that has claimed the directory may do this. */
 function removeUnfinished(folder: string): void {
   for (const name of readdirSync(folder)) {
     if (name.startsWith(UNFINISHED_PREFIX)) rmSync(join(folder, name), { recursive: true, force: true });

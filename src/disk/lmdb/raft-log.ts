@@ -1,13 +1,15 @@
 /**
- * The Raft log on lmdb, with a journal in front of it. Reads are synchronous and come from memory for the newest entries
- * (entry-tail.ts). What Raft appends goes into the journal, durable after one flush (journal.ts), and from there into the database when
- * the journal is full; everything else is one synchronous lmdb transaction, which takes what the journal has along.
+ * This module implements the Raft log on lmdb, with a journal in front of it. Reads are synchronous, and the newest
+ * entries come from memory (entry-tail.ts). Raft's appends go into the journal, where they are durable after one flush
+ * (journal.ts), and move to the database when the journal is full. Every other write is one synchronous lmdb
+ * transaction, which also includes the journal's contents.
  *
- * Synchronous, because a Ready has to wait for the disk in any case, and handing the transaction to lmdb-js's writer thread
- * costs more than it frees: awaited and flushed, it took 1.1 to 7 times as long (medians, taking turns, 1 to 64 entries of 1 KB).
+ * Writes are synchronous because a Ready has to wait for the disk anyway, and handing the transaction to the writer
+ * thread of lmdb-js costs more than it saves: awaited and flushed, it took 1.1 to 7 times as long (medians of
+ * interleaved runs, 1 to 64 entries of 1 KB).
  *
- * Entries that are compacted away are removed a slice at a time along with the next transactions, since removing all at once
- * would stall the control thread (1.7 us an entry). Until then they lie below the base, where nothing reads them.
+ * Compacted entries are deleted incrementally by later transactions, because deleting them all at once would stall the
+ * control thread (1.7 us per entry). Until then they lie below the base, where nothing reads them.
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -43,14 +45,17 @@ import {
   KEYS,
 } from './records.js';
 
-/** Entries below the base that one transaction removes beside its own work, if it does not add more. */
+/**
+ * The number of entries below the base that one transaction deletes in addition to its own work, unless it appends more
+ * than that.
+ */
 const REMOVED_PER_WRITE = 1_024;
 
-/** Entries on their way into the database without the journal. */
+/** Entries that are written to the database directly, bypassing the journal. */
 interface StoredBatch {
-  /** Nothing that was there before stays: they follow a snapshot. */
+  /** Whether the entries follow a snapshot and replace the entire log. */
   readonly startsAnew: boolean;
-  /** Index of the first one; they replace all from there on. */
+  /** The index of the first entry. The batch replaces all entries from there on. */
   readonly first: number;
   readonly values: readonly Buffer[];
 }
@@ -62,24 +67,26 @@ export class LmdbRaftLog implements RaftLog {
   private readonly journal: Journal;
   private readonly tail: EntryTail;
   private readonly onWriting: ((bytes: number) => void) | undefined;
-  /** As it is on disk, database and journal together, but for a commit index that moved alone. */
+  /**
+   * The extent on disk, across database and journal, except that the commit index may have advanced without a write.
+   */
   private extent: LogExtent;
   private stored: LogIdentity | undefined;
   private clusterVersion: number;
   private readonly journaled = new JournaledEntries();
   /** Whether the journal has a frame that the database lacks. */
   private hasJournaled = false;
-  /** In the database, entries from here to the base are garbage still to be removed. */
+  /** The database entries from this index up to the base are garbage that has yet to be removed. */
   private firstStored: number;
-  /** Last entry in the database; what is behind the first journaled one is replaced. */
+  /** The last entry in the database. Entries from the first journaled one on are superseded by the journal. */
   private lastStored: number;
-  /** The error after which no write is taken: what the disk holds is no longer certain. */
+  /** The error after which all writes are rejected, because the disk contents are no longer certain. */
   private broken: DcacheError | undefined;
 
   /**
-   * @param folder the node's data folder, for messages
-   * @param path the database file
-   * @param journal in an empty round
+   * @param folder The node's data directory, for messages.
+   * @param path The database file.
+   * @param journal The journal, whose current round must be empty.
    */
   constructor(
     folder: string,
@@ -200,7 +207,7 @@ export class LmdbRaftLog implements RaftLog {
     this.tail.dropThrough(after.base.index);
   }
 
-  /** Takes what the journal has into the database, unless writing has failed before. */
+  /** Moves the journal's contents into the database, unless an earlier write has failed. */
   emptyJournal(): void {
     if (this.hasJournaled && this.broken === undefined) this.store('emptying the journal', this.extent);
   }
@@ -226,7 +233,7 @@ export class LmdbRaftLog implements RaftLog {
     }
   }
 
-  /** @returns false when the batch is too large for the journal: nothing has been written. */
+  /** @returns false if the batch is too large for the journal, in which case nothing was written. */
   private appendToJournal(after: LogExtent, first: number, values: readonly Buffer[]): boolean {
     if (this.broken !== undefined) throw this.broken;
     const records: JournalRecord[] = values.map((value, i) => ({ key: entryKey(first + i), value }));
@@ -249,8 +256,8 @@ export class LmdbRaftLog implements RaftLog {
   }
 
   /**
-   * One transaction: what the journal has, then the batch, if there is one, then what differs in `after`, which becomes the extent,
-   * then `action`. Ends the round of the journal.
+   * In one transaction, stores the journaled entries, the batch if any, and the changes in `after`, which becomes the
+   * extent, and then runs `action`. Ends the current round of the journal.
    */
   private store(doing: string, after: LogExtent, batch?: StoredBatch, action: () => void = () => undefined): void {
     if (this.broken !== undefined) throw this.broken;
@@ -285,7 +292,10 @@ export class LmdbRaftLog implements RaftLog {
     this.extent = after;
   }
 
-  /** Within a transaction: puts the entries that the database lacks, and removes those that are not part of the log after it. */
+  /**
+   * Puts the entries that the database lacks, and removes those that are no longer part of the log. Must be called
+   * within a transaction.
+   */
   private putEntries(after: LogExtent, batch: StoredBatch | undefined): void {
     const obsolete = batch?.startsAnew === true ? this.firstStored : after.last.index + 1;
     for (let index = obsolete; index <= this.lastStored; index++) {
@@ -300,7 +310,7 @@ export class LmdbRaftLog implements RaftLog {
     batch?.values.forEach((value, i) => this.put(entryKey(batch.first + i), value));
   }
 
-  /** Within a transaction, where putSync neither waits nor commits. */
+  /** Must be called within a transaction, where putSync neither waits nor commits. */
   private put(key: Buffer, value: Buffer): void {
     this.database.putSync(key, value);
   }
@@ -320,9 +330,9 @@ function movesCommitOnly(before: LogExtent, after: LogExtent, batch: LogBatch): 
   );
 }
 
-/** The entries that are in the journal and not in the database yet: contiguous, up to the last entry of the log. */
+/** The entries that are in the journal but not yet in the database. They are contiguous up to the end of the log. */
 class JournaledEntries {
-  /** As they are in the journal and will be in the database. */
+  /** The encoded entries, as they are in the journal and will be in the database. */
   private values: Buffer[] = [];
   private first = 0;
 
@@ -330,7 +340,7 @@ class JournaledEntries {
     return index < this.first ? undefined : this.values[index - this.first];
   }
 
-  /** Adds entries, the first with this index, in place of all from there on. They follow the log as it is then. */
+  /** Replaces all entries from `firstIndex` on with `values`. They must be contiguous with the remaining log. */
   replaceFrom(firstIndex: number, values: readonly Buffer[]): void {
     if (values.length === 0) return;
     if (this.values.length === 0 || firstIndex < this.first) {
@@ -341,7 +351,7 @@ class JournaledEntries {
     for (const value of values) this.values.push(value);
   }
 
-  /** Those with an index from `start` on and below `end`. */
+  /** Yields the entries with an index from `start` up to but excluding `end`. */
   *between(start: number, end: number): IterableIterator<{ readonly index: number; readonly value: Buffer }> {
     for (const [i, value] of this.values.entries()) {
       const index = this.first + i;

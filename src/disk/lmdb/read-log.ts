@@ -1,4 +1,7 @@
-/** Reads a whole log and checks that it is one: every record by its checksum, the entries by their order, the ends by the rules. */
+/**
+ * This module reads a whole log and verifies it: the checksum of every record, the order of the entries, and the
+ * invariants of the log's bounds.
+ */
 import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION, releaseOf } from '../../cluster/cluster-version.js';
 import { describeBrokenExtent, type LogExtent } from '../../raft/log-rules.js';
 import type { LogIdentity } from '../../raft/log-store.js';
@@ -23,20 +26,20 @@ import {
   KEYS,
 } from './records.js';
 
-/** What is in the database when it is in order. */
+/** The contents of an intact database. */
 export interface StoredLog {
   readonly extent: LogExtent;
   readonly identity: LogIdentity | undefined;
-  /** Whose forms may be in it. */
+  /** The cluster version whose formats the log may contain. */
   readonly clusterVersion: number;
-  /** Index of the first entry that is stored, which may lie below the base; last + 1 when there is none. */
+  /** The index of the first stored entry, which may be below the base; last + 1 if there is none. */
   readonly firstStored: number;
   readonly tail: EntryTail;
 }
 
 /**
- * The cluster version whose forms may be in the log.
- * @throws DcacheError DATA_CORRUPT for one that this release does not know, DamagedRecord for none at all
+ * Returns the cluster version whose formats the log may contain.
+ * @throws DcacheError DATA_CORRUPT if this release does not support the version, or DamagedRecord if none is recorded.
  */
 export function readFormat(database: LogDatabase, folder: string): number {
   const version = decodeFormat(required(database, KEYS.format, 'format version'));
@@ -46,8 +49,8 @@ export function readFormat(database: LogDatabase, folder: string): number {
 }
 
 /**
- * Takes into the database what the journal has more, within a transaction.
- * @throws DcacheError DATA_CORRUPT, or DamagedRecord
+ * Replays the journal into the database. It must be called within a transaction.
+ * @throws DcacheError DATA_CORRUPT, or DamagedRecord.
  */
 export function readJournal(database: LogDatabase, journal: Journal, folder: string): void {
   const round = decodeRound(required(database, KEYS.journal, 'journal'));
@@ -67,7 +70,10 @@ function framesOf(journal: Journal, round: JournalRound, folder: string): readon
   }
 }
 
-/** @throws DcacheError DATA_CORRUPT, or DamagedRecord, whose message lacks the folder */
+/**
+ * Reads and verifies the log.
+ * @throws DcacheError DATA_CORRUPT, or DamagedRecord, whose message does not name the directory.
+ */
 export function readLog(database: LogDatabase, folder: string, maxTailBytes: number): StoredLog {
   const clusterVersion = readFormat(database, folder);
   const base = decodeBase(required(database, KEYS.base, 'beginning'));

@@ -1,17 +1,19 @@
 /**
- * Names and bytes of everything in the log's database, in one place. All integers are big-endian, so that keys sort by index.
+ * This module defines the keys and encodings of all records in the log database. All integers are big-endian, so that
+ * keys sort by index.
  *
  *   key                          value, after the CRC-32C (4 bytes) of key and value
  *   'e' index:u64                entry: type:u8 term:u64 data
- *   'm' 'format'                 u32, one more than the cluster version whose forms may be in the entries and the snapshot
+ *   'm' 'format'                 u32, one more than the cluster version whose formats the entries and the snapshot may use
  *   'm' 'base'                   index:u64 term:u64
  *   'm' 'hard-state'             term:u64 vote:u64 commit:u64
  *   'm' 'snapshot'               index:u64 term:u64 membership-length:u32 membership:JSON description
- *   'm' 'journal'                id:u64 of the present round of the journal (journal.ts), length of its file:u64
+ *   'm' 'journal'                id:u64 of the current round of the journal (journal.ts), length of its file:u64
  *   'm' 'identity'               JSON
  *
- * The checksum covers the key, so that a record found under the wrong index is as wrong as one with a flipped bit. A change of
- * any of this needs a cluster version of its own (cluster/cluster-version.ts), since earlier releases refuse folders by it.
+ * The checksum covers the key, so a record under the wrong index is detected like one with a flipped bit. Any change to
+ * this layout needs its own cluster version (cluster/cluster-version.ts), because that is how earlier releases know to
+ * refuse a directory.
  */
 import { crc32c } from '../../base/crc32c.js';
 import { isClusterId, isNodeId, isRaftId } from '../../base/ids.js';
@@ -38,13 +40,13 @@ export const KEYS = {
   entriesEnd: Buffer.from([ENTRY_PREFIX + 1]),
 } as const;
 
-/** What the database says of the journal. */
+/** The database's record of the current journal round. */
 export interface JournalRound {
   readonly id: number;
   readonly fileBytes: number;
 }
 
-/** A record that is not what was written. The message follows "the record of X". */
+/** Signals a record that differs from what was written. The message continues the phrase "the record of X". */
 export class DamagedRecord extends Error {
   override readonly name = 'DamagedRecord';
 }
@@ -61,12 +63,12 @@ export function indexOfEntryKey(key: Uint8Array): number {
   return readU64(asBuffer(key), 1);
 }
 
-/** Whether `value` is what was once written under `key`. */
+/** Returns whether the checksum of `value` is valid for `key`. */
 export function isSealed(key: Uint8Array, value: Buffer): boolean {
   return value.length >= CHECKSUM_BYTES && value.readUInt32BE(0) === checksum(key, value);
 }
 
-/** A new buffer; `entry.data` is copied. */
+/** Encodes an entry into a new buffer, copying `entry.data`. */
 export function encodeEntry(key: Uint8Array, entry: Entry): Buffer {
   const value = Buffer.allocUnsafe(ENTRY_HEADER_BYTES + entry.data.length);
   value[CHECKSUM_BYTES] = ENTRY_TYPES.indexOf(entry.type);
@@ -75,7 +77,10 @@ export function encodeEntry(key: Uint8Array, entry: Entry): Buffer {
   return seal(key, value);
 }
 
-/** Shares the memory of `value`, which must be the caller's own. @throws DamagedRecord */
+/**
+ * Decodes an entry that shares the memory of `value`, which the caller must own.
+ * @throws DamagedRecord
+ */
 export function decodeEntry(key: Uint8Array, value: Buffer): Entry {
   checkSeal(key, value, ENTRY_HEADER_BYTES);
   const type = ENTRY_TYPES[value[CHECKSUM_BYTES] ?? ENTRY_TYPES.length];
@@ -94,7 +99,10 @@ export function encodeFormat(clusterVersion: number): Buffer {
   return seal(KEYS.format, value);
 }
 
-/** The cluster version. @throws DamagedRecord */
+/**
+ * Returns the cluster version of the format record.
+ * @throws DamagedRecord
+ */
 export function decodeFormat(value: Buffer): number {
   checkSeal(KEYS.format, value, CHECKSUM_BYTES + 4);
   return value.readUInt32BE(CHECKSUM_BYTES) - 1;
@@ -139,7 +147,10 @@ export function encodeSnapshot({ metadata, data }: Snapshot): Buffer {
   return seal(KEYS.snapshot, Buffer.concat([head, membership, data]));
 }
 
-/** Shares the memory of `value`. @throws DamagedRecord */
+/**
+ * Decodes a snapshot that shares the memory of `value`.
+ * @throws DamagedRecord
+ */
 export function decodeSnapshot(value: Buffer): Snapshot {
   const headBytes = CHECKSUM_BYTES + 8 + 8 + 4;
   checkSeal(KEYS.snapshot, value, headBytes);
@@ -186,7 +197,7 @@ function decodeIntegers(key: Uint8Array, value: Buffer, count: number): number[]
   return Array.from({ length: count }, (_, i) => readU64(value, CHECKSUM_BYTES + 8 * i));
 }
 
-/** Fills in the first four bytes. */
+/** Writes the checksum into the first four bytes. */
 function seal(key: Uint8Array, value: Buffer): Buffer {
   value.writeUInt32BE(checksum(key, value), 0);
   return value;

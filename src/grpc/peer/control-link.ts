@@ -1,9 +1,10 @@
 /**
- * Raft's messages and the heartbeats of nodes in the frames of data links, at the control port: a fraction of the processor time of a gRPC stream. Both
- * ends are here. A link goes one way. It is made behind a greeting by gRPC, which says that the other node knows it and, if it refuses this one, why.
+ * Carries Raft messages and node heartbeats over the control port in data-link frames, at a fraction of the CPU time of
+ * a gRPC stream. This module holds both ends. A link is unidirectional. It is opened after a gRPC handshake, which
+ * shows that the peer supports control links and, if the peer refuses this node, why.
  *
- *   first frame   the sender as a Speaker, answered by an empty one
- *   others        (RAFT message | CONTROL length protobuf)* END
+ *   first frame   the sender as a NodeIdentity, answered by an empty frame
+ *   later frames  (RAFT message | CONTROL length protobuf)* END
  */
 import type { Socket } from 'node:net';
 import type { ControlMessage } from '../../actors/control/control-message.js';
@@ -25,19 +26,19 @@ import { readControlMessage, writeControlMessage } from './control-messages.js';
 import * as wire from '../generated/dcache/v1/raft.js';
 import { readNodeIdentity, senderOf } from './peer-messages.js';
 
-/** A peer that is gone without a word is given up after four pulses. */
+/** A peer that disappears silently is dropped after four keepalive intervals. */
 const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
 const END = 0;
 const RAFT = 1;
 const CONTROL = 2;
-/** A frame ends with the message that takes it beyond this. */
+/** A frame ends with the message that takes it beyond this size. */
 const FULL_BYTES = 64 * 1024;
 const MAX_SPEAKER_BYTES = 16 * 1024;
 const WELCOME = emptyFrame('control');
 
-/** One ordered way of messages to a peer. */
+/** An ordered stream of messages to a peer. */
 export interface Lane {
-  /** That the operating system has not taken yet. */
+  /** The number of bytes that the operating system has not yet accepted. */
   readonly unsentBytes: number;
   send(message: PeerMessage): void;
   sendControl(message: ControlMessage): void;
@@ -45,7 +46,7 @@ export interface Lane {
 }
 
 export class ControlSendQueue implements Lane, ConnectionListener {
-  /** Resolves when the link has come about, or has ended. */
+  /** Resolves when the link is established or has closed. */
   readonly made: Promise<void>;
   onBroken: (cause: string) => void = () => undefined;
   private readonly connection: Connection;
@@ -112,14 +113,17 @@ export class ControlSendQueue implements Lane, ConnectionListener {
 }
 
 export interface ControlReceiverDeps {
-  /** Throws while nobody listens. */
+  /** Returns the handler. Throws while there is none. */
   handler(): PeerHandler;
-  /** Why the link is being ended: its sender is not listened to, or not understood. */
+  /** Reports why the link is being closed: its sender was refused or sent something malformed. */
   onRefused(error: unknown): void;
   onOver(): void;
 }
 
-/** Whether this node listens to the sender is asked with every read, since he may be taken out of the cluster meanwhile. */
+/**
+ * The receiving end of a control link. It checks on every read that the sender is still admitted, since the sender may
+ * have been removed from the cluster.
+ */
 export class ControlReceiver implements ConnectionListener {
   private readonly connection: Connection;
   private readonly deps: ControlReceiverDeps;
@@ -164,7 +168,7 @@ export class ControlReceiver implements ConnectionListener {
     connection.establish();
   }
 
-  /** Returns whether something goes on looking at `payload`. */
+  /** Returns whether views of `payload` are still in use. */
   private hear(speaker: NodeIdentity, payload: Uint8Array): boolean {
     const handler = this.deps.handler();
     handler.admitPeer(speaker);
@@ -185,7 +189,7 @@ export class ControlFrames extends FrameCollector {
   }
 }
 
-/** Entries are views of `payload`. Throws MalformedBytes. */
+/** Decodes a frame. Log entries are views of `payload`. Throws MalformedBytes. */
 export function controlFrameIn(payload: Uint8Array): { messages: PeerMessage[]; control: ControlMessage[] } {
   const reader = new ByteReader(payload);
   const messages: PeerMessage[] = [];

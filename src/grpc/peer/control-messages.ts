@@ -1,6 +1,6 @@
 /**
- * Converts heartbeats, their replies and discovery messages between their own types and the generated ones. A field that a later release adds is passed over by
- * this one, and what an earlier one does not send is 0, false or empty.
+ * Converts heartbeats, their replies and discovery messages between internal and generated types. Fields added by later
+ * releases are ignored, and fields that earlier releases do not send are 0, false or empty.
  */
 import type { ControlMessage } from '../../actors/control/control-message.js';
 import { parseAddress } from '../../base/address.js';
@@ -33,7 +33,7 @@ export function writeControlMessage(message: ControlMessage): wire.ControlMessag
   }
 }
 
-/** Undefined for a kind that only later releases know. Throws MalformedBytes. */
+/** Converts a message, or returns undefined for a kind that only later releases know. Throws MalformedBytes. */
 export function readControlMessage({ kind }: wire.ControlMessage): ControlMessage | undefined {
   switch (kind?.$case) {
     case undefined:

@@ -1,4 +1,4 @@
-/** The calls of the Raft service, as a client makes them. */
+/** Implements the client side of the Raft service's calls. */
 import type { Client, ClientWritableStream, requestCallback } from '@grpc/grpc-js';
 import type { JoinAnswer } from '../../actors/control/ports.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
@@ -9,7 +9,7 @@ import { callUnary } from '../unary.js';
 
 const METHODS = serviceDefinition(RaftDefinition);
 
-/** Who listens there. Rejects with a DcacheError. */
+/** Performs the handshake and returns the identity of the node at that address. Rejects with a DcacheError. */
 export async function greetPeer(
   client: Client,
   address: string,
@@ -20,7 +20,7 @@ export async function greetPeer(
   return readNodeIdentity(speaker);
 }
 
-/** Rejects with a DcacheError. */
+/** Requests to join the cluster through that node. Rejects with a DcacheError. */
 export async function joinThrough(
   client: Client,
   address: string,

@@ -1,7 +1,8 @@
 /**
- * This node's connection to one peer: a greeting that proves who is there, then two lanes of messages. Heartbeats and votes have a lane of their own, so
- * that they do not wait behind entries; the heartbeats of nodes travel on it, too. Lanes are control links (control-link.ts), or streams of gRPC: to
- * earlier releases, and where something in between passes nothing else. When anything breaks, everything is closed and begun again after a pause that grows.
+ * Maintains this node's connection to one peer: a handshake that verifies the peer's identity, then two lanes of
+ * messages. Raft heartbeats, votes and node heartbeats have their own lane, so that they do not wait behind log
+ * entries. Lanes are control links (control-link.ts), or gRPC streams for earlier releases and where a middlebox passes
+ * only gRPC. On any failure everything is closed and reopened after a growing backoff.
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
 import { encodeControlMessage, isHeartbeatMessage, type ControlMessage } from '../../actors/control/control-message.js';
@@ -23,13 +24,16 @@ import { fromGrpcError } from '../status.js';
 
 const HELLO_TIMEOUT_MS = 1_000;
 const TRIES_FOR_LINKS = 3;
-/** Appends beyond this many unsent bytes are dropped; Raft sends them again when the peer keeps up. */
+/** Appends are dropped while more than this many bytes are unsent. Raft resends them once the peer keeps up. */
 const MAX_UNSENT_BYTES = LIMITS.maxInflightAppendBytes + LIMITS.maxPeerMessageBytes;
 
-/** The messages of a turn can be more than one gRPC message may hold: a window of appends, then one of a large value. */
+/**
+ * The frame size limit. The messages of one event-loop iteration, such as a window of appends followed by one with a
+ * large value, can exceed the size of one gRPC message.
+ */
 const FRAME_BYTES = LIMITS.maxAppendBytes;
 
-/** Of a peer that cannot be reached or has gone away: nothing that it said. */
+/** Errors that mean that the peer is unreachable or gone, as opposed to a refusal from the peer. */
 const BROKEN_CODES: ReadonlySet<ErrorCode> = new Set([
   'UNREACHABLE',
   'DEADLINE_EXCEEDED',
@@ -37,7 +41,7 @@ const BROKEN_CODES: ReadonlySet<ErrorCode> = new Set([
   'SHUTTING_DOWN',
 ]);
 
-/** Before a connection is made again: the pause doubles with each attempt, and is half to one and a half times as long by chance. */
+/** The reconnect backoff. It doubles with each attempt, with a random jitter factor of 0.5 to 1.5. */
 export interface PeerPauses {
   readonly firstMs: number;
   readonly longestMs: number;
@@ -48,7 +52,7 @@ export const PEER_PAUSES: PeerPauses = { firstMs: 50, longestMs: 1_000 };
 export interface PeerLinkListener {
   speaker(): NodeIdentity;
   onConnected(peer: PeerAddress): void;
-  /** The connection broke, or could not be made. */
+  /** Called when the connection breaks or cannot be established. */
   onBroken(peer: PeerAddress): void;
   onRefused(peer: PeerAddress, message: string): void;
 }
@@ -59,7 +63,7 @@ interface Lanes {
 }
 
 const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [], controlMessages: [] };
-/** Of the cluster, from which on heartbeats are protobuf. */
+/** The cluster version from which heartbeats are encoded as protobuf. */
 const STRUCTURED_SINCE = 2;
 
 export class PeerLink {
@@ -69,15 +73,15 @@ export class PeerLink {
   private readonly dialer: Dialer;
   private client: Client | undefined;
   private lanes: Lanes | undefined;
-  /** Those that are being made included. */
+  /** The open lanes, including those still connecting. */
   private opened: readonly Lane[] = [];
   private linksNotMade = 0;
   private pauseMs: number;
-  /** What the peer said when it last refused to listen; told once, however often it is tried. */
+  /** The peer's last refusal. It is reported once, regardless of the number of retries. */
   private refusal = '';
-  /** While this end waits to connect again. */
+  /** Set while this end waits to reconnect. */
   private retry: NodeJS.Timeout | undefined;
-  /** The last life of the peer for whose greeting a pause was cut short, and when. */
+  /** The last peer incarnation whose handshake cut the backoff short, and when that happened. */
   private hurried: { readonly incarnation: number; readonly atMs: number } | undefined;
   private closed = false;
 
@@ -107,8 +111,9 @@ export class PeerLink {
   }
 
   /**
-   * That life of the peer has greeted this node, so it can be reached: the pause is over. For one life only once in the longest pause, or
-   * two ends that refuse each other's messages would drive each other on.
+   * Ends the backoff, because a handshake from that incarnation of the peer shows that it is reachable. This happens at
+   * most once per incarnation within the maximum backoff; otherwise two nodes that refuse each other's messages would
+   * trigger each other endlessly.
    */
   resetBackoff(incarnation: number): void {
     if (this.retry === undefined) return;
@@ -128,7 +133,7 @@ export class PeerLink {
     this.hangUp();
   }
 
-  /** Never rejects. */
+  /** Makes one connection attempt. Never rejects. */
   private async connect(): Promise<void> {
     this.retry = undefined;
     const client = openChannel(this.peer.controlAddress, LIMITS.maxPeerMessageBytes, this.dialer);
@@ -160,7 +165,7 @@ export class PeerLink {
     );
   }
 
-  /** Undefined: they have not come about, though the peer answers by gRPC. */
+  /** Returns undefined if the links could not be established although the peer responds over gRPC. */
   private async openLinks(client: Client): Promise<Lanes | undefined> {
     const { controlAddress } = this.peer;
     const address = parseAddress(controlAddress);
@@ -189,7 +194,7 @@ export class PeerLink {
     return lanes;
   }
 
-  /** @param client the connection that broke; an older one than the present is of no interest any more. */
+  /** @param client The connection that broke. It is ignored unless it is the current one. */
   private onBroken(client: Client, error: unknown): void {
     if (this.closed || this.client !== client) return;
     this.hangUp();
@@ -208,8 +213,9 @@ export class PeerLink {
   }
 
   /**
-   * Often called when one stream has been reset, which is while nghttp2 handles what it has read. A stream cancelled then and
-   * there can send Node's HTTP/2 into an endless loop (a peer that was paused and continued did), so they are cancelled later.
+   * Often called on a stream reset, while nghttp2 is still processing its input. Cancelling a stream at that point can
+   * send Node's HTTP/2 into an endless loop (seen with a peer that was paused and resumed), so the streams are
+   * cancelled later.
    */
   private hangUp(): void {
     const { client, opened } = this;
@@ -223,7 +229,7 @@ export class PeerLink {
   }
 }
 
-/** All messages of a turn travel in one message of gRPC, or a few when they are large. */
+/** A lane that sends all messages of an event-loop iteration in one gRPC message, or in a few if they are large. */
 class StreamLane implements Lane {
   unsentBytes = 0;
   private readonly stream: ClientWritableStream<RaftMessages>;
@@ -268,7 +274,7 @@ class StreamLane implements Lane {
     }
   }
 
-  /** As all nodes of the cluster can read them. */
+  /** Encodes the messages in a format that all nodes of the cluster can read. */
   private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
     return this.speaker().clusterVersion >= STRUCTURED_SINCE
       ? { control: [], controlMessages: control.map(writeControlMessage) }
@@ -276,7 +282,7 @@ class StreamLane implements Lane {
   }
 }
 
-/** Frames of at most FRAME_BYTES, or of one message. */
+/** Splits messages into frames that hold at most FRAME_BYTES or a single message. */
 function cutFrames(messages: readonly Uint8Array[]): Uint8Array[][] {
   const frames: Uint8Array[][] = [];
   let bytes = Infinity;
@@ -295,7 +301,7 @@ function bytesOf(messages: readonly Uint8Array[]): number {
   return messages.reduce((sum, message) => sum + message.length, 0);
 }
 
-/** Small, and worth little when late. Everything else keeps its order among itself. */
+/** Returns whether a message is small and useless if late. All other messages keep their relative order. */
 function isUrgent(message: PeerMessage): boolean {
   switch (message.type) {
     case 'heartbeat':

@@ -1,4 +1,6 @@
-/** Speakers and join answers between their own types and the generated ones. Validates what comes from the network. */
+/**
+ * Converts node identities and join replies between internal and generated types, and validates input from the network.
+ */
 import { DcacheError } from '../../base/errors.js';
 import { isIncarnation, isMode, isNodeId, isRaftId } from '../../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
@@ -8,7 +10,7 @@ import type { JoinResponse, Speaker as WireSpeaker } from '../generated/dcache/v
 
 const MAX_TEXT = 512;
 
-/** Throws INVALID_ARGUMENT when there is no speaker or it is malformed. */
+/** Converts a node identity. Throws INVALID_ARGUMENT if it is missing or malformed. */
 export function readNodeIdentity(wire: WireSpeaker | undefined): NodeIdentity {
   if (wire === undefined) throw malformed('the first message of a stream must identify its sender');
   const { nodeId, mode, raftId } = wire;
@@ -33,7 +35,7 @@ export function readNodeIdentity(wire: WireSpeaker | undefined): NodeIdentity {
   return { ...wire, nodeId, mode, newestVersion, clusterVersion };
 }
 
-/** Throws INVALID_ARGUMENT when nobody could answer it. */
+/** Returns the sender of a control message. Throws INVALID_ARGUMENT if it has no valid incarnation to reply to. */
 export function senderOf({ nodeId, raftId, incarnation }: NodeIdentity): ControlSender {
   if (!isIncarnation(incarnation)) throw malformed('malformed incarnation');
   return { nodeId, raftId, incarnation };

@@ -1,4 +1,6 @@
-/** The control port: takes Raft's messages, greetings and join requests from other nodes to the control actor. */
+/**
+ * Serves the control port, passing Raft messages, handshakes and join requests from other nodes to the control actor.
+ */
 import type { Socket } from 'node:net';
 import type { sendUnaryData, Server, ServerReadableStream, ServerUnaryCall } from '@grpc/grpc-js';
 import { decodeControlMessage } from '../../actors/control/control-message.js';
@@ -36,10 +38,10 @@ export class PeerServer {
   private readonly server: Server;
   private readonly logger: Logger;
   private readonly guard: PortGuard;
-  /** Somebody who is listened to has greeted this node. */
+  /** Called when an admitted peer has sent its handshake. */
   private readonly onGreeted: (speaker: NodeIdentity) => void;
   private handler: PeerHandler | undefined;
-  /** Ends one open stream of messages each. */
+  /** One function per open message stream, which closes that stream. */
   private readonly streams = new Set<(error: DcacheError) => void>();
   private readonly links = new Set<ControlReceiver>();
 
@@ -70,7 +72,10 @@ export class PeerServer {
     });
   }
 
-  /** Resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. Requests before `serve` are told to come again. */
+  /**
+   * Starts listening and resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. Requests that arrive
+   * before `serve` is called are told to retry.
+   */
   listen(address: string): Promise<number> {
     return bindGrpcServer(this.server, address, '--control-listen', this.guard, (socket) => this.takeLink(socket));
   }
@@ -85,7 +90,7 @@ export class PeerServer {
     return closeGrpcServer(this.server, CLOSE_GRACE_MS);
   }
 
-  /** For a node that has failed: see runActorThread. */
+  /** Drops all connections of a node that has failed; see `runActorThread`. */
   hangUp(): void {
     for (const link of this.links) link.close();
     hangUpGrpcServer(this.server);
@@ -94,7 +99,7 @@ export class PeerServer {
   private takeLink(socket: Socket): void {
     const link: ControlReceiver = new ControlReceiver(socket, {
       handler: () => this.ready(),
-      // Who is not listened to hears why when he greets again.
+      // A refused peer learns the reason at its next handshake.
       onRefused: (error) => {
         const level = error instanceof DcacheError ? 'debug' : error instanceof MalformedBytes ? 'warn' : 'error';
         this.logger[level](errorFields(error), 'a message from a peer could not be processed');
@@ -117,7 +122,7 @@ export class PeerServer {
     return handler.speaker();
   }
 
-  /** The peer is told no more of a defect than that this log has it. */
+  /** Logs an internal error here. The peer is told only that this node's log has the details. */
   private refusalOf(error: unknown): ReturnType<typeof toGrpcStatus> {
     if (asDcacheError(error).code === 'INTERNAL')
       this.logger.error(errorFields(error), 'a message from a peer could not be processed');
@@ -135,8 +140,8 @@ export class PeerServer {
   }
 
   /**
-   * The stream ends with a refusal, or when the sender goes away. Its first message says who sends; whether this node listens
-   * to it is asked with every message, since the sender may be taken out of the cluster meanwhile.
+   * Reads the stream until it is refused or the sender disconnects. The first message identifies the sender. Admission
+   * is checked for every message, because the sender may be removed from the cluster meanwhile.
    */
   private takeMessages(
     call: ServerReadableStream<RaftMessages, MessagesReply>,

@@ -1,4 +1,4 @@
-/** The PeerTransport of a real node: one PeerLink a peer, and single calls for greetings and joining. */
+/** Implements PeerTransport for a real node, with one PeerLink per peer and unary calls for handshakes and joins. */
 import type { ControlMessage } from '../../actors/control/control-message.js';
 import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../actors/control/ports.js';
 import { DcacheError } from '../../base/errors.js';
@@ -22,7 +22,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.pauses = pauses;
   }
 
-  /** Before anything is sent. */
+  /** Sets the handler. Call it before anything is sent. */
   serve(handler: PeerHandler): void {
     this.handler = handler;
   }
@@ -48,7 +48,7 @@ export class GrpcPeerTransport implements PeerTransport {
     }
   }
 
-  /** Somebody has greeted this node, so it need not wait any longer to connect to there. */
+  /** Ends the reconnect backoff for a peer that has just sent this node a handshake. */
   onGreeted({ raftId, incarnation }: NodeIdentity): void {
     this.links.get(raftId)?.resetBackoff(incarnation);
   }

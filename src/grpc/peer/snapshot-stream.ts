@@ -1,7 +1,7 @@
 /**
- * One snapshot on its way from node to node: the first piece introduces the sender and holds the Raft message, the others
- * the bytes of the file. The sender waits while the stream is full, the receiver reads on when a piece is on disk, so both
- * hold a few pieces at a time.
+ * Streams one snapshot from node to node. The first piece identifies the sender and carries the Raft message, and the
+ * others carry the file's bytes. The sender waits while the stream is full, and the receiver reads the next piece only
+ * when the previous one is on disk, so both hold only a few pieces at a time.
  */
 import type { Client, ClientWritableStream, ServerReadableStream } from '@grpc/grpc-js';
 import { once } from 'node:events';
@@ -18,7 +18,7 @@ import { fromGrpcError } from '../status.js';
 
 const METHOD = serviceDefinition(RaftDefinition).snapshot;
 
-/** Resolves when the receiver has made it durable. Rejects with a DcacheError. */
+/** Sends a snapshot and resolves when the receiver has made it durable. Rejects with a DcacheError. */
 export async function streamSnapshot(
   client: Client,
   address: string,
@@ -63,7 +63,7 @@ async function writeAll(
   stream.end();
 }
 
-/** Resolves when the snapshot is durable and its message has been taken in. */
+/** Receives a snapshot and resolves when it is durable and its Raft message has been processed. */
 export async function takeSnapshot(
   call: ServerReadableStream<SnapshotPiece, SnapshotReply>,
   handler: PeerHandler,

@@ -1,32 +1,33 @@
 /**
- * When the next batch of requests leaves. What a batch costs at both ends hardly depends on how many are in it, so that fewer
- * requests than are still unanswered of the last batch wait for company. A closed loop of n requests then travels in batches of about
- * n / 2, where replies that come in several parts would cut the batches smaller and smaller.
+ * Decides when the next batch of requests is sent. The cost of a batch at both ends hardly depends on its size, so
+ * waiting requests are held while they are fewer than the unanswered requests of the last batch. A closed loop of n
+ * requests then uses batches of about n / 2, whereas replies that arrive in several parts would otherwise split the
+ * batches ever smaller.
  *
- * Requests of earlier batches do not count: slow ones hold up nobody for longer than HOLD_MS, and that once.
+ * Requests of earlier batches do not count, so a slow request delays others at most once, and for at most HOLD_MS.
  */
 
 import { setTimeout } from '../../system/real-timers.js';
 
-/** Longest wait of a request for others to travel with. */
+/** The longest time that a request waits for others to share its batch. */
 export const HOLD_MS = 5;
 
 export class BatchPacer {
   private readonly onDue: () => void;
   private readonly startTimer: (callback: () => void, ms: number) => unknown;
-  /** Number of the last batch, from 1. */
+  /** The number of the last batch, counted from 1. */
   private batch = 0;
-  /** Of its requests. */
+  /** The number of unanswered requests in the last batch. */
   private unanswered = 0;
   private holding = false;
 
-  /** @param onDue what waits may not wait any longer. */
+  /** @param onDue Called when the waiting requests must be sent. */
   constructor(onDue: () => void, startTimer: (callback: () => void, ms: number) => unknown = setTimeout) {
     this.onDue = onDue;
     this.startTimer = startTimer;
   }
 
-  /** Whether `waiting` requests are to leave now. If not, `onDue` is called in time. */
+  /** Returns whether the `waiting` requests should be sent now. If not, `onDue` is called when they are due. */
   mayLeave(waiting: number): boolean {
     if (waiting >= this.unanswered) return true;
     if (!this.holding) {
@@ -39,19 +40,19 @@ export class BatchPacer {
     return false;
   }
 
-  /** The requests of another batch follow. */
+  /** Starts a new batch. */
   beginBatch(): void {
     this.batch++;
     this.unanswered = 0;
   }
 
-  /** A request travels in this batch. Returns the number of the batch, for `onSettled`. */
+  /** Adds a request to the current batch, and returns the batch number for `onSettled`. */
   add(): number {
     this.unanswered++;
     return this.batch;
   }
 
-  /** Nobody waits any more for the answer to a request that travelled in `batch`. */
+  /** Records that a request sent in `batch` no longer awaits a reply. */
   onSettled(batch: number): void {
     if (batch === this.batch && this.unanswered > 0) this.unanswered--;
   }

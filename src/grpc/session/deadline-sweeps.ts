@@ -1,14 +1,17 @@
-/** Looks at the deadlines of many requests by one timer: a timer a request would cost more than the rest of what is done for it. */
+/**
+ * Checks the deadlines of many requests with one timer, because a timer per request would cost more than the rest of
+ * its processing.
+ */
 import { nowMs, setImmediate, setTimeout } from '../../system/real-timers.js';
 
-/** How often they are looked at. Seldomer where looking takes more than a tenth of the time. */
+/** The sweep interval. It is lengthened if sweeping takes more than a tenth of the time. */
 const SWEEP_MS = 20;
 const SWEEP_SHARE = 10;
 
 export interface DeadlineSweepsDeps {
-  /** When an answer was read last. */
+  /** Returns when a reply was last read. */
   readonly heardAtMs: () => number;
-  /** Gives up what is over by then. Returns whether there is anything left. */
+  /** Fails the requests that have timed out by `nowMs`, and returns whether any requests remain. */
   readonly sweep: (nowMs: number) => boolean;
 }
 
@@ -20,7 +23,7 @@ export class DeadlineSweeps {
     this.deps = deps;
   }
 
-  /** Goes on until there is nothing left. */
+  /** Starts sweeping, and continues until no requests remain. */
   begin(pauseMs = SWEEP_MS): void {
     if (this.isInProgress) return;
     this.isInProgress = true;
@@ -32,7 +35,10 @@ export class DeadlineSweeps {
     }, pauseMs);
   }
 
-  /** The program was busy, and answers may have come meanwhile that nobody has read: they are, before anything is given up. */
+  /**
+   * If the application was busy, unread replies may have arrived meanwhile. They are read before any request is timed
+   * out.
+   */
   private readOn(untilMs: number): void {
     const heardAtMs = this.deps.heardAtMs();
     // The second one: the answers of a turn may be handed on in the next.

@@ -1,4 +1,4 @@
-/** Replies between their own types and the generated ones. Buffers are passed on, not copied. */
+/** Converts replies between internal and generated types. Buffers are passed on, not copied. */
 import { DcacheError, isErrorCode } from '../../base/errors.js';
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -7,7 +7,7 @@ import { asRejection, type KeyReply, type KvReply } from '../../store/requests.j
 import type { ErrorReply as WireError, KvReply as WireEnvelope } from '../generated/dcache/v1/kv.js';
 
 export type WireReply = NonNullable<WireEnvelope['reply']>;
-/** A reply with its value in it. */
+/** A reply that contains its value. */
 export type WholeReply = Exclude<KvReply, { type: 'pinned' }>;
 
 export function writeReply(reply: WholeReply): WireReply {
@@ -63,7 +63,7 @@ export function writeReply(reply: WholeReply): WireReply {
   }
 }
 
-/** One that this version does not know is read as a hash: nobody can do more with it. */
+/** Converts a collection type. An unknown type is read as a hash, since this version can do nothing more with it. */
 function ofCollection(number: number | undefined): { readonly of?: Collection } {
   const of = number === undefined ? undefined : COLLECTIONS[number];
   return of === undefined || of === 'hash' ? {} : { of };
@@ -80,7 +80,7 @@ function readError({ code, message, newerCode }: WireError): DcacheError {
   return new DcacheError(isErrorCode(told) ? told : 'OUTCOME_UNKNOWN', message);
 }
 
-/** Throws the DcacheError that the reply is, or OUTCOME_UNKNOWN when it cannot be understood. */
+/** Converts a reply. Throws the DcacheError that it carries, or OUTCOME_UNKNOWN if it cannot be interpreted. */
 export function readReply(wire: WireReply | undefined): WholeReply {
   switch (wire?.$case) {
     case undefined:
@@ -165,7 +165,10 @@ function isKeyReply(reply: WholeReply): reply is Exclude<KeyReply, { type: 'reje
 
 export type ReplyMessage<Kind> = Extract<WireReply, { $case: Kind }> extends { value: infer Message } ? Message : never;
 
-/** The message of one kind, for a unary call: the router answers a request with a reply of its own kind. */
+/**
+ * Extracts the message of the given kind for a unary call. The router always answers a request with a reply of the same
+ * kind.
+ */
 export function replyMessage<Kind extends WireReply['$case']>(kind: Kind, reply: WireReply): ReplyMessage<Kind> {
   assert(reply.$case === kind, 'a request is answered by a reply of its own kind');
   return reply.value as ReplyMessage<Kind>;

@@ -1,4 +1,4 @@
-/** Requests between their own types and the generated ones. Buffers are passed on, not copied. */
+/** Converts requests between internal and generated types. Buffers are passed on, not copied. */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -27,7 +27,7 @@ import {
 
 export type WireRequest = NonNullable<WireEnvelope['request']>;
 
-/** Throws a DcacheError when the request is missing or contradicts itself. */
+/** Converts a request. Throws a DcacheError if it is missing or inconsistent. */
 export function readRequest(wire: WireRequest | undefined): KvRequest {
   if (wire === undefined)
     throw new DcacheError('INVALID_ARGUMENT', 'the request is missing or of a kind that this version does not know');
@@ -82,7 +82,7 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
   }
 }
 
-/** Throws INVALID_ARGUMENT for what cannot be read. */
+/** Decodes all of `bytes` with `read`. Throws INVALID_ARGUMENT if they are malformed. */
 function readWhole<T>(bytes: Uint8Array, read: (reader: ByteReader) => T): T {
   try {
     const reader = new ByteReader(bytes);
@@ -159,7 +159,7 @@ function readTransaction({ unchanged, requests, script }: TransactionRequest): K
   return { type: 'transaction', key, unchanged: seen, requests: parts, ...(script === undefined ? {} : { script }) };
 }
 
-/** `false` for absent or present is the same as not asking. */
+/** Converts a condition. `false` for absent or present means no condition. */
 function readCondition(wire: WireCondition | undefined): Condition {
   const { condition } = wire ?? {};
   switch (condition?.$case) {

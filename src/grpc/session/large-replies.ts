@@ -1,16 +1,16 @@
-/** The one value of a reply that may be large: taken out of it to travel in pieces, and put back. */
+/** Extracts the one potentially large value from a reply so that it can be sent in pieces, and puts it back. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvReply, PinnedValue } from '../../store/requests.js';
 import type { WholeReply } from './kv-replies.js';
 
-/** `value`: what was taken out, undefined if the reply is whole. */
+/** A reply and the `value` extracted from it, which is undefined if the reply is complete. */
 export interface CutReply {
   readonly reply: WholeReply;
   readonly value: PinnedValue | undefined;
 }
 
-/** Takes a large value out of a reply. The value of a pinned one is taken out in any case. */
+/** Extracts a large value from a reply. A pinned value is always extracted. */
 export function cutReply(reply: KvReply): CutReply {
   switch (reply.type) {
     case 'pinned':
@@ -38,7 +38,7 @@ export function cutReply(reply: KvReply): CutReply {
   }
 }
 
-/** Undefined when there is no place for a value in the reply. */
+/** Puts the value back, or returns undefined if the reply has no field for one. */
 export function joinReply(reply: WholeReply, value: Uint8Array): WholeReply | undefined {
   switch (reply.type) {
     case 'get':
@@ -65,7 +65,7 @@ function isLarge(value: Uint8Array | null | undefined): value is Uint8Array {
   return value !== null && value !== undefined && value.length > LIMITS.largeValueBytes;
 }
 
-/** Memory of its own, which nobody has to let go of. */
+/** Wraps a value that owns its memory and so needs no release. */
 function held(value: Uint8Array): PinnedValue {
   return { parts: [value], bytes: value.length, release: () => undefined };
 }

@@ -1,10 +1,11 @@
 /**
- * Takes requests to the nodes that lead: small ones over a forwarding link, everything else over a Session, which costs several
- * times the processor time.
+ * Forwards requests to the primary or leader: small ones over a forwarding link, and all others over a Session, which
+ * costs several times the CPU time.
  *
- * A node says on its Session that it takes links: in ecc mode at its data port, in raft mode at its client port; one of an older version does not, and is never sent a greeting that it would not
- * understand. So the first requests to a node go over the Session, and so do all while there is no link. Only requests of one link keep their
- * order: what takes the other way may overtake them.
+ * A node announces on its Session that it accepts links, at its data port in ecc mode and at its client port in raft
+ * mode. An older node does not, and so is never sent a handshake that it would not understand. The first requests to a
+ * node therefore use the Session, as do all requests while there is no link. Only requests on the same link stay in
+ * order; those on the other path may overtake them.
  */
 import type { Forwarder } from '../../actors/data/request-router.js';
 import type { DataPeer } from '../../actors/ecc/ports.js';
@@ -22,12 +23,15 @@ import { RpcClient, type Introduction, type LinkEnd } from '../../links/forwardi
 import { clientIntroduction } from '../../links/forwarding/client-link.js';
 import { isSmall } from '../../links/forwarding/kv-frames.js';
 
-/** From the end of a link, or a try for one, to the next. */
+/** The backoff after a link closes or fails to open. */
 const PAUSE_MS = 1_000;
-/** A link that was not used for so long is closed when another one is made: that node does not lead any more. */
+/**
+ * A link that has been idle for this long is closed when another one is opened, since its node is no longer a primary
+ * or leader.
+ */
 const UNUSED_MS = 30_000;
 
-/** A node without a data port. */
+/** Identifies a node that has no data port. */
 interface ClientSelf extends Pick<LinkSelf, 'clusterId'> {
   readonly clientAddress: string;
 }
@@ -48,11 +52,11 @@ export class LinkForwarder implements Forwarder {
   private readonly timings: ConnectionTimings;
   private readonly dialer: Dialer;
   private readonly sessions: SessionForwarder;
-  /** By client address, those that are being made included. */
+  /** The links by client address, including those still connecting. */
   private readonly links = new Map<string, RpcClient>();
-  /** By client address: when a link may be made again. */
+  /** The earliest time at which a link may be opened again, by client address. */
   private readonly pausedUntilMs = new Map<string, number>();
-  /** Why a link was refused last, by client address; told once. */
+  /** The reason for the last refusal of a link, by client address. It is reported once. */
   private readonly refusals = new Map<string, string>();
   private readonly byLink: Counter;
   private readonly bySession: Counter;
@@ -126,7 +130,7 @@ export class LinkForwarder implements Forwarder {
     this.links.set(clientAddress, link);
   }
 
-  /** Where that node takes links; undefined: it has not said so. */
+  /** Returns the endpoint at which the node accepts links, or undefined if it has not announced one. */
   private endpointOf(address: string): { readonly address: string; readonly introduction: Introduction } | undefined {
     const { self, sessions } = this;
     if ('clientAddress' in self) {

@@ -1,13 +1,14 @@
 /**
- * Whether a connection still stands on which nothing was heard for a while. The program may have been frozen, as a function of a cloud or a laptop
- * is, or a router has forgotten the connection. Nobody is told of that before he sends something, and a write that is sent so ends as unknown.
+ * Checks whether a connection that has been silent for a while is still alive. The process may have been frozen, as
+ * cloud functions and laptops are, or a router may have dropped the connection. Neither is noticed until something is
+ * sent, and a write sent on such a connection ends with an unknown outcome.
  */
 import { status, type Client, type ServiceError } from '@grpc/grpc-js';
 import { clearTimeout, nowMs, setTimeout } from '../../system/real-timers.js';
 
 const QUIET_MS = 5_000;
 const ANSWER_MS = 1_000;
-/** Whatever is answered will do. */
+/** The probe call. Any reply will do. */
 const QUESTION = '/grpc.health.v1.Health/Check';
 const asIs = (bytes: Buffer): Buffer => bytes;
 
@@ -15,11 +16,14 @@ export class QuietConnection {
   private readonly client: Client;
   private readonly onChecked: (stands: boolean) => void;
   private heardAtMs = 0;
-  /** By the clock that goes on while a machine sleeps. */
+  /** The time of the last received message, on a clock that keeps running while the machine sleeps. */
   private heardAt = 0;
   private isAsking = false;
 
-  /** @param client that has just been connected. @param onChecked told whether somebody has answered, when that was in doubt */
+  /**
+   * @param client A client that has just connected.
+   * @param onChecked Called after a probe, with whether the peer replied.
+   */
   constructor(client: Client, onChecked: (stands: boolean) => void) {
     this.client = client;
     this.onChecked = onChecked;
@@ -31,7 +35,7 @@ export class QuietConnection {
     this.heardAt = Date.now();
   }
 
-  /** If so, nothing should be sent until `onChecked` is told. */
+  /** Returns whether the connection is being probed. If so, nothing should be sent until `onChecked` is called. */
   isInDoubt(): boolean {
     const isQuiet = nowMs() - this.heardAtMs > QUIET_MS || Math.abs(Date.now() - this.heardAt) > QUIET_MS;
     if (isQuiet && !this.isAsking) this.ask();

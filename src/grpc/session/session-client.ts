@@ -1,16 +1,17 @@
 /**
- * The client's end of a Session stream to one node: what the client library and the forwarding between nodes use. Requests of
- * one turn of the event loop leave together, or a little later with others (batch-pacer.ts). The stream is opened with the first
- * request and again after it broke.
+ * Implements the client end of a Session stream to one node, used by the client library and for forwarding between
+ * nodes. Requests of one event-loop iteration are sent together, or slightly later with others (batch-pacer.ts). The
+ * stream is opened by the first request and reopened after it breaks.
  *
- * Outcomes: until all of a request has been handed to a connected stream it is definitely not done (UNREACHABLE); from then on a
- * broken stream leaves a write's outcome unknown, unless the node said before that it would do nothing more.
+ * Outcomes: until all of a request has been written to a connected stream, it definitely has no effect (UNREACHABLE).
+ * After that, a broken stream leaves a write's outcome unknown, unless the node announced beforehand that it would
+ * process nothing more.
  *
- * Large values go and come in pieces (value-pieces.ts), one piece at a time between the batches, so that nothing waits for them. A
- * request with a large value waits until the node has said that it takes pieces, in its first message.
+ * Large values are sent and received in pieces (value-pieces.ts), one piece at a time between batches, so that they
+ * block nothing. A request with a large value waits until the node's first message confirms that it accepts pieces.
  *
- * A node has so many requests of one session at a time (maxRequestsPerSession, maxAnnouncedBytes). The others wait here in their order, for as
- * long as their time lasts.
+ * A node accepts a limited number of requests per session at a time (maxRequestsPerSession, maxAnnouncedBytes). Further
+ * requests wait here in order until they time out.
  */
 import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
 import type { DataPeer } from '../../actors/ecc/ports.js';
@@ -46,11 +47,11 @@ import { fromGrpcError, REFUSED } from '../status.js';
 import { OutgoingValues } from './value-pieces.js';
 
 const METHODS = serviceDefinition(KvDefinition);
-/** A node answers within the request's own time; this is for the way there and back. */
+/** A node replies within the request's own timeout; this extra time covers the round trip. */
 const GRACE_MS = 100;
 const CONNECT_TIMEOUT_MS = 1_000;
 
-/** Why a node opens no session: a wrong password, or one that it cannot check now. */
+/** The errors with which a node refuses a session: the password is wrong, or cannot be checked right now. */
 const AT_THE_DOOR: ReadonlySet<ErrorCode> = new Set(['NOT_AUTHENTICATED', 'OVERLOADED', 'NO_LEADER']);
 
 type Stream = ClientDuplexStream<SessionRequest, SessionResponse>;
@@ -59,18 +60,18 @@ interface Open {
   readonly id: number;
   readonly request: KvRequest;
   readonly timeoutMs: number;
-  /** By the clock of real-timers.ts, as all times here. */
+  /** The start time on the clock of real-timers.ts, which all times in this file use. */
   readonly startedAtMs: number;
-  /** When this end gives up. */
+  /** The time at which this end gives up. */
   readonly deadlineMs: number;
   readonly forwarded: boolean;
-  /** Whether all of it has been handed to a connected stream, so that the node may do it. */
+  /** Whether the entire request has been written to a connected stream, so that the node may execute it. */
   mayHaveApplied: boolean;
-  /** Of the pacer, that it was sent in whole; 0: none. */
+  /** The pacer batch in which the request was sent in full, or 0 if none. */
   batch: number;
-  /** Whether it has been announced on the stream, with a large value that is still to be sent. */
+  /** Whether the request has been announced on the stream and its large value is still to be sent. */
   announced: boolean;
-  /** Of its large value, from when it has left the queue of those until it is settled. */
+  /** The size of the request's large value, counted from when it leaves `largeQueue` until it is settled. */
   largeBytes: number;
   readonly resolve: (reply: KvReply) => void;
   readonly reject: (error: DcacheError) => void;
@@ -81,27 +82,30 @@ export class SessionClient {
   readonly address: string;
   private readonly open = new Map<number, Open>();
   private queue: Open[] = [];
-  /** Requests with large values, until the node has said whether it takes pieces, and then until there is room for them. */
+  /**
+   * Requests with large values. They wait until the node has said whether it accepts pieces, and then until they fit
+   * the budget.
+   */
   private largeQueue: Open[] = [];
-  /** Of `open`, those that the node may know of: at most maxRequestsPerSession. */
+  /** The number of requests in `open` that the node may know of; at most maxRequestsPerSession. */
   private sentRequests = 0;
-  /** Sum of `largeBytes`: at most maxAnnouncedBytes, or one value. */
+  /** The sum of `largeBytes` over all requests; at most maxAnnouncedBytes, unless it is a single value. */
   private largeBytes = 0;
-  /** When the node said something last. */
+  /** The time of the last message from the node. */
   private heardAtMs = -Infinity;
   private readonly outgoing = new OutgoingValues();
   private readonly downloads: SessionDownloads;
-  /** Ids of values that the node may send, and of requests that it should forget. */
+  /** The ids of values that the node may send, and of requests that it should discard. */
   private grants: number[] = [];
   private givenUp: number[] = [];
-  /** What the node takes in one piece; 0: none. Undefined until it has said so. */
+  /** The piece size that the node accepts, or 0 if it accepts no pieces. Undefined until the node has reported it. */
   private pieceBytes: number | undefined;
   private sendingPiece = false;
   private peer: DataPeer | undefined;
   private linkVersion = 0;
   private client: Client | undefined;
   private stream: Stream | undefined;
-  /** That of the stream. */
+  /** The idle-connection check of the current stream. */
   private quiet: QuietConnection | undefined;
   private connecting = false;
   private blocked = false;
@@ -118,14 +122,14 @@ export class SessionClient {
   private readonly onTopology: (topology: Topology) => void;
   private readonly bond: ClusterBond;
   private readonly dialer: Dialer;
-  /** What the first message of the stream says, and no other. */
+  /** The cluster id to send, which only the first message of a stream carries. */
   private clusterToName = '';
 
   /**
-   * @param address host:port of a client port. Nothing is connected yet.
-   * @param onTopology told where requests can go, when the node says so.
-   * @param budget for large values in replies, which nobody takes twice; without one they are all taken as they come.
-   * @param bond to the cluster that is meant, whoever answers at the address
+   * @param address The host:port of a client port. The constructor does not connect.
+   * @param onTopology Called when the node reports where requests can be sent.
+   * @param budget Bounds the memory for large values in replies. Without it they are all accepted as they arrive.
+   * @param bond Identifies the intended cluster, whichever node responds at the address.
    */
   constructor(
     address: string,
@@ -144,20 +148,24 @@ export class SessionClient {
     });
   }
 
-  /** Requests without an answer. */
+  /** The number of requests awaiting a reply. */
   get pending(): number {
     return this.open.size;
   }
 
   /**
-   * @param request valid; handed over. @param forwarded tells the node to answer itself or not at all.
-   * Rejects with a DcacheError whose `outcome` says whether the request may have had an effect.
+   * Sends a request. Rejects with a DcacheError whose `outcome` says whether the request may have had an effect.
+   * @param request A valid request, which is handed over.
+   * @param forwarded Tells the node to handle the request itself or refuse it.
    */
   execute(request: KvRequest, timeoutMs: number, forwarded: boolean, signal?: AbortSignal): Promise<KvReply> {
     return new Promise((resolve, reject) => this.send(request, timeoutMs, forwarded, signal, resolve, reject));
   }
 
-  /** As `execute`, for whoever makes a promise of the answer himself. Calls one of the two, once, perhaps before it returns. */
+  /**
+   * Works like `execute`, for callers that create their own promise. Calls exactly one of the two callbacks once,
+   * possibly before returning.
+   */
   send(
     request: KvRequest,
     timeoutMs: number,
@@ -192,27 +200,27 @@ export class SessionClient {
     this.sweeps.begin();
   }
 
-  /** Whether a request would leave at once. */
+  /** Whether a request would be sent immediately. */
   get isConnected(): boolean {
     return this.stream !== undefined;
   }
 
-  /** The node, if it has said on this stream that it takes forwarding links. */
+  /** The peer node, if it has announced on this stream that it accepts forwarding links. */
   get linkPeer(): DataPeer | undefined {
     return this.stream === undefined ? undefined : this.peer;
   }
 
-  /** Whether the node has said on this stream that it takes links of clients such as this one. */
+  /** Whether the node has announced on this stream that it accepts client links of this version. */
   get takesLinks(): boolean {
     return this.stream !== undefined && this.linkVersion === CLIENT_LINK_VERSION;
   }
 
-  /** Connects ahead of the first request. Never rejects; whether it has come to a connection is `isConnected`. */
+  /** Connects ahead of the first request. Never rejects; `isConnected` shows whether it succeeded. */
   async prepare(): Promise<void> {
     if (this.stream === undefined && !this.connecting && !this.closed) await this.connect();
   }
 
-  /** Fails what is under way, and closes the connection. */
+  /** Fails the requests in flight and closes the connection. */
   close(): void {
     this.closed = true;
     const { client, stream } = this;
@@ -247,12 +255,12 @@ export class SessionClient {
     this.writePieces(this.stream);
   }
 
-  /** How many more requests the node may be told of. */
+  /** The number of further requests that may be sent to the node. */
   private get room(): number {
     return LIMITS.maxRequestsPerSession - this.sentRequests;
   }
 
-  /** Lets requests with large values join the others, as many as there is room for. */
+  /** Moves as many requests with large values to the main queue as the budget allows. */
   private admitLarge(): void {
     let taken = 0;
     for (const next of this.largeQueue) {
@@ -311,7 +319,7 @@ export class SessionClient {
     return { id, timeoutMs, forwarded, request: writeRequest(bare), valueBytes: value.length };
   }
 
-  /** With what else there is to say. False when the stream takes no more for now. */
+  /** Writes the requests together with pending grants and cancellations. Returns false on backpressure. */
   private write(stream: Stream, requests: WireKvRequest[]): boolean {
     const pieces = this.givenUp.splice(0).map((id) => ({ id, data: EMPTY_BYTES, givenUp: true }));
     const clusterId = this.clusterToName;
@@ -319,7 +327,10 @@ export class SessionClient {
     return stream.write({ requests, pieces, grants: this.grants.splice(0), takesPieces: true, clusterId });
   }
 
-  /** One piece at a time: the next when the stream has taken this one, behind what has been written meanwhile. */
+  /**
+   * Writes one piece at a time. The next piece follows once the stream has accepted this one, after anything written
+   * meanwhile.
+   */
   private writePieces(stream: Stream): void {
     if (this.sendingPiece || this.stream !== stream) return;
     const piece = this.outgoing.next();
@@ -336,7 +347,7 @@ export class SessionClient {
     });
   }
 
-  /** Never rejects. */
+  /** Connects and opens the stream. Never rejects. */
   private async connect(): Promise<void> {
     this.connecting = true;
     const client = (this.client ??= openChannel(this.address, LIMITS.maxClientMessageBytes, this.dialer));
@@ -395,14 +406,17 @@ export class SessionClient {
     stream.on('end', () => this.onBroken(stream, `${this.address} closed the session`));
   }
 
-  /** The node has not looked at anything. */
+  /** Called when the node has rejected the stream without processing any request. */
   private onTurnedAway(stream: Stream, failure: DcacheError): void {
     if (this.stream !== stream) return;
     this.letGo(stream, () => failure);
     this.failWaiting(failure);
   }
 
-  /** The address belongs to another cluster. It has done nothing: the first message has named the cluster that was meant. */
+  /**
+   * Called when the address belongs to another cluster. Nothing was executed, because the first message named the
+   * intended cluster.
+   */
   private onStranger(stream: Stream): void {
     if (this.stream !== stream) return;
     const message = `${this.address} does not belong to cluster ${this.bond.id}, to which this client first connected`;
@@ -410,7 +424,7 @@ export class SessionClient {
     this.failWaiting(new DcacheError('UNREACHABLE', message));
   }
 
-  /** Whoever asks this address again makes a connection of his own. */
+  /** Abandons the stream and its connection. The next request to this address opens a new one. */
   private leave(stream: Stream, error: DcacheError): void {
     if (this.stream !== stream) return;
     this.letGo(stream, () => error);
@@ -457,7 +471,7 @@ export class SessionClient {
     this.letGo(stream, (open) => brokenError(open, reason));
   }
 
-  /** Everything that the node has done is answered. */
+  /** Called when the node is shutting down and has answered every request that it executed. */
   private onClosing(stream: Stream): void {
     this.leave(stream, new DcacheError('SHUTTING_DOWN', `${this.address} is stopping; try another node`));
   }
@@ -473,7 +487,7 @@ export class SessionClient {
     this.flushLater();
   }
 
-  /** Of them nothing has been sent. */
+  /** Fails the queued requests, none of which has been sent. */
   private failWaiting(error: DcacheError): void {
     for (const open of [...this.queue.splice(0), ...this.largeQueue.splice(0)]) this.fail(open, error);
   }
@@ -498,14 +512,14 @@ export class SessionClient {
     return true;
   }
 
-  /** Tells the node to let go of a request that nobody here waits for. */
+  /** Tells the node to discard a request that no caller waits for any more. */
   private forget(id: number): void {
     if (this.stream === undefined) return;
     this.givenUp.push(id);
     this.flushLater();
   }
 
-  /** Whether there are requests left. */
+  /** Times out overdue requests. Returns whether any requests remain. */
   private giveUpLate(now: number): boolean {
     for (const open of this.open.values()) {
       if (open.deadlineMs <= now) this.fail(open, this.timeoutOf(open));

@@ -1,7 +1,7 @@
 /**
- * Large values of replies on their way to this end of a Session: announced with their replies, granted as far as the budget allows,
- * put together from pieces. The client library has no budget, since its caller has asked for the values and gets all of them;
- * a node that forwards has one, from which a value is taken until it has been sent on.
+ * Receives the large values of replies at this end of a Session. Each is announced with its reply, granted when the
+ * budget allows, and reassembled from pieces. The client library has no budget, since its caller requested the values
+ * and gets all of them. A forwarding node has one, and charges each value to it until the value has been passed on.
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -23,7 +23,7 @@ export class SessionDownloads {
   private readonly incoming = new IncomingValues();
   private readonly downloads = new Map<number, Download>();
 
-  /** @param onGrant the value of that reply may be sent. */
+  /** @param onGrant Called when the value of that reply may be sent. */
   constructor(budget: ByteBudget | undefined, onGrant: (id: number) => void) {
     this.budget = budget;
     this.onGrant = onGrant;
@@ -33,7 +33,10 @@ export class SessionDownloads {
     return this.downloads.has(id);
   }
 
-  /** `reply` to `request` is there but for its value. Throws OUTCOME_UNKNOWN for a value that cannot be. */
+  /**
+   * Registers a `reply` to `request` whose value is still to come. Throws OUTCOME_UNKNOWN if the value exceeds the size
+   * limit.
+   */
   announce(id: number, reply: WholeReply, valueBytes: number, request: KvRequest): void {
     if (valueBytes > LIMITS.maxValueBytes) {
       throw new DcacheError(
@@ -51,7 +54,10 @@ export class SessionDownloads {
     else download.giveBack = this.budget.take(valueBytes, grant);
   }
 
-  /** @returns the reply with its last piece. Throws as IncomingValues does, and OUTCOME_UNKNOWN for a reply without a place for it. */
+  /**
+   * Adds a piece. Throws like IncomingValues, and OUTCOME_UNKNOWN if the reply has no field for a value.
+   * @returns The complete reply after its last piece.
+   */
   onPiece(id: number, data: Uint8Array): KvReply | undefined {
     const value = this.incoming.add(id, data);
     const download = this.downloads.get(id);

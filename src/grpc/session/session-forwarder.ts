@@ -1,4 +1,4 @@
-/** Takes requests to the nodes that lead: one Session a node, kept as long as it is used. */
+/** Forwards requests to the primary or leader over one Session per node, which is kept while it is in use. */
 import type { DataPeer } from '../../actors/ecc/ports.js';
 import type { Forwarder } from '../../actors/data/request-router.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
@@ -9,7 +9,10 @@ import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { bondTo, type ClusterBond } from '../cluster-bond.js';
 import { SessionClient } from './session-client.js';
 
-/** A session that nothing was sent on for so long is closed when another one is opened: that node does not lead any more. */
+/**
+ * A session that has been idle for this long is closed when another one is opened, since its node is no longer a
+ * primary or leader.
+ */
 const UNUSED_MS = 30_000;
 
 interface UsedSession {
@@ -18,15 +21,15 @@ interface UsedSession {
 }
 
 export class SessionForwarder implements Forwarder {
-  /** By client address. */
+  /** The sessions by client address. */
   private readonly sessions = new Map<string, UsedSession>();
-  /** Of large values in replies, until they have been sent on. */
+  /** The budget for large values in replies, held until they have been passed on. */
   private readonly budget = new ByteBudget(LIMITS.maxLargeBytesInFlight);
 
   private readonly bond: ClusterBond;
   private readonly dialer: Dialer;
 
-  /** @param clusterId of this node; empty until it is known */
+  /** @param clusterId Returns this node's cluster id, which is empty until it is known. */
   constructor(clusterId: () => string, dialer: Dialer = PLAIN) {
     this.dialer = dialer;
     this.bond = bondTo(clusterId);
@@ -52,12 +55,15 @@ export class SessionForwarder implements Forwarder {
     void used.session.prepare();
   }
 
-  /** The node at that address, while a session with it stands on which it has said that it takes forwarding links. */
+  /**
+   * Returns the node at that address if it has announced, on a session that is still open, that it accepts forwarding
+   * links.
+   */
   linkPeer(clientAddress: string): DataPeer | undefined {
     return this.sessions.get(clientAddress)?.session.linkPeer;
   }
 
-  /** Whether that node has said that it takes links at its client port. */
+  /** Returns whether that node has announced that it accepts links at its client port. */
   takesLinks(clientAddress: string): boolean {
     return this.sessions.get(clientAddress)?.session.takesLinks === true;
   }

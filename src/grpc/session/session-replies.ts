@@ -1,8 +1,9 @@
 /**
- * What a node has to say on one Session, collected over a turn of the event loop and written together, in batches of bounded size;
- * and the large values of replies, a piece at a time in between, when the client has granted them.
+ * Collects a node's output on one Session during an event-loop iteration and writes it in batches of bounded size.
+ * Large reply values are sent in between, one piece at a time, once the client has granted them.
  *
- * A client that does not take what is written blocks this end: nothing more is written, and its owner reads no further.
+ * A client that does not read applies backpressure: nothing more is written, and this object's owner stops reading
+ * requests.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { KvReply } from '../../store/requests.js';
@@ -12,9 +13,9 @@ import { writeReply, type WireReply } from './kv-replies.js';
 import { cutReply } from './large-replies.js';
 import { OutgoingValues } from './value-pieces.js';
 
-/** Of numbers, flags and lengths. */
+/** The size of a reply's numbers, flags and lengths. */
 const REPLY_OVERHEAD_BYTES = 32;
-/** A value that its client has not taken so long after the time of its request has passed is let go. */
+/** A value is released if its client has not received it this long after the request's deadline. */
 const DOWNLOAD_GRACE_MS = 1_000;
 
 export const EMPTY_RESPONSE: SessionResponse = {
@@ -29,7 +30,7 @@ export const EMPTY_RESPONSE: SessionResponse = {
   linkVersion: 0,
 };
 
-/** The stream as far as it is written to. */
+/** The writable side of the stream. */
 export interface SessionSink {
   write(message: SessionResponse, onTaken?: () => void): boolean;
   once(event: 'drain', listener: () => void): unknown;
@@ -46,15 +47,16 @@ export class SessionReplies {
   private readonly timers = new Map<number, NodeJS.Timeout>();
   private isFirst = true;
   private blocked = false;
-  /** Id of the request whose piece the stream has not taken yet. */
+  /** The id of the request whose piece the stream has not accepted yet. */
   private sending: number | undefined;
   private isSendingInVain = false;
   private flushScheduled = false;
   private closed = false;
 
   /**
-   * @param takeTopology what to tell of it with the next batch, undefined for nothing new.
-   * @param onFlushed called after each flush. @param forwardingPort told in the first message.
+   * @param takeTopology Returns the topology to send with the next batch, or undefined if it has not changed.
+   * @param onFlushed Called after each flush.
+   * @param forwardingPort Announced in the first message.
    */
   constructor(
     sink: SessionSink,
@@ -82,9 +84,9 @@ export class SessionReplies {
   }
 
   /**
-   * Takes over the reply with what it holds.
-   * @param inPieces the client takes a large value in pieces. Of a pinned one it does in any case.
-   * @param timeLeftMs for the client to take it.
+   * Queues a reply and takes ownership of it and its value.
+   * @param inPieces Whether the client accepts large values in pieces. A pinned value is always sent in pieces.
+   * @param timeLeftMs The time that the client has left to receive it.
    */
   add(id: number, reply: KvReply, inPieces: boolean, timeLeftMs: number): void {
     const isWhole = !inPieces && reply.type !== 'pinned';
@@ -97,19 +99,19 @@ export class SessionReplies {
     this.push({ id, reply: writeReply(rest), valueBytes: value?.bytes ?? 0 });
   }
 
-  /** The value that this request has announced may be sent. */
+  /** Tells the client that it may send the value that this request announced. */
   addGrant(id: number): void {
     this.grants.push(id);
     this.flushLater();
   }
 
-  /** The client takes the value of that reply. */
+  /** Handles the client's grant for the value of that reply. */
   onGranted(id: number): void {
     this.values.grant(id);
     this.writePieces();
   }
 
-  /** The client does not want the value of that reply any more. */
+  /** Drops the value of a reply that the client no longer wants. */
   drop(id: number): void {
     this.forgetTimer(id);
     if (this.sending === id) this.isSendingInVain = true;
@@ -117,7 +119,7 @@ export class SessionReplies {
     this.flushLater();
   }
 
-  /** Lets go of everything. */
+  /** Releases everything. */
   close(): void {
     this.closed = true;
     this.replies = [];
@@ -178,7 +180,10 @@ export class SessionReplies {
     return this.replies.splice(0, end < 0 ? this.replies.length : end);
   }
 
-  /** One piece at a time: the next when the stream has taken this one, behind what has been written meanwhile. */
+  /**
+   * Writes one piece at a time. The next piece follows once the stream has accepted this one, after anything written
+   * meanwhile.
+   */
   private writePieces(): void {
     if (this.sending !== undefined || this.closed) return;
     const piece = this.values.next();
@@ -199,7 +204,7 @@ export class SessionReplies {
   }
 }
 
-/** About what the reply takes in a message. */
+/** Estimates the encoded size of a reply. */
 function bytesOf(reply: WireReply | undefined): number {
   return REPLY_OVERHEAD_BYTES + (reply === undefined ? 0 : payloadBytes(reply));
 }

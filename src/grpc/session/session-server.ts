@@ -1,11 +1,11 @@
 /**
- * The server's end of a Session stream: batches of requests in, batches of replies out, in any order. Replies that are
- * ready in the same turn of the event loop leave together. While the client does not take replies, no requests are read.
- * The topology goes ahead of everything, and out again whenever it has changed. Large values come and go in pieces
- * (session-uploads.ts, session-replies.ts); what is small does not wait for them.
+ * Implements the server end of a Session stream: it reads batches of requests and writes batches of replies, in any
+ * order. Replies that become ready in the same event-loop iteration are sent together. While the client is not reading
+ * replies, no requests are read. The topology is sent first, and again whenever it changes. Large values travel in
+ * pieces (session-uploads.ts, session-replies.ts), so small ones do not wait for them.
  *
- * A node that stops says so in its last message, after the replies to everything that it has accepted. So the client knows of
- * each request whether it is done, also of those that were on their way: they are never looked at.
+ * A stopping node announces that in its last message, after the replies to everything that it accepted. The client
+ * therefore knows the outcome of every request, including those still in transit, which are never processed.
  */
 import { EventEmitter } from 'node:events';
 import type { Http2Session } from 'node:http2';
@@ -31,22 +31,22 @@ type Call = ServerDuplexStream<Buffer, SessionResponse>;
 export interface SessionServerDeps {
   readonly call: Call;
   readonly service: RpcServer;
-  /** Of the node. */
+  /** The node-wide budgets for large values. */
   readonly budgets: LargeValueBudgets;
-  /** Where this node takes forwarding links, if it does. */
+  /** Where this node accepts forwarding links, if it does. */
   readonly linkPeer: DataPeer | undefined;
   readonly authContext: AuthContext;
   readonly logger: Logger;
 }
 
-/** A request with what there is to know about it. */
+/** A request with its metadata. */
 interface Work {
   readonly id: number;
   readonly request: KvRequest;
   readonly forwarded: boolean;
   readonly timeoutMs: number;
   readonly startedAtMs: number;
-  /** Gives back the memory of its value. */
+  /** Releases the memory of the request's value. */
   readonly release?: () => void;
 }
 
@@ -56,12 +56,12 @@ export class SessionServer {
   private readonly uploads: SessionUploads;
   private topologyDue = true;
   private readonly forgetTopology: () => void;
-  /** The client takes large values in pieces. */
+  /** Whether the client accepts large values in pieces. */
   private takesPieces = false;
-  /** The cluster that the client means, as its first message has said; empty for any. */
+  /** The cluster that the client named in its first message; empty for any cluster. */
   private clusterId = '';
   private open = 0;
-  /** Pages with values under way, and those that wait for them. */
+  /** The scans with values that are in progress, and those queued behind them. */
   private scans = 0;
   private readonly waitingScans: Work[] = [];
   private inputEnded = false;
@@ -113,12 +113,12 @@ export class SessionServer {
     return this.deps.authContext;
   }
 
-  /** Other nodes forward what they are asked, and ask for nothing themselves. */
+  /** Whether a client opened this session. Other nodes only forward requests and make none of their own. */
   get isOfClient(): boolean {
     return this.asksItself && !this.deps.authContext.isNode;
   }
 
-  /** Answers what has been accepted, accepts nothing more, and ends the session. */
+  /** Replies to the requests already accepted, accepts no more, and closes the session. */
   shutDown(): void {
     this.shuttingDown = true;
     // Their values will not be whole: they are definitely not done, as the last message says.
@@ -126,7 +126,7 @@ export class SessionServer {
     this.maybeEnd();
   }
 
-  /** A batch that cannot be understood ends the session: nobody knows which requests were in it. */
+  /** A malformed batch closes the session, because the requests in it cannot be identified. */
   private onBatch(bytes: Buffer): void {
     if (this.closed) return;
     try {
@@ -136,7 +136,7 @@ export class SessionServer {
       this.takesPieces ||= batch.takesPieces;
       for (const id of batch.grants) this.replies.onGranted(id);
       for (const { id, givenUp } of batch.pieces) if (givenUp) this.forget(id);
-      // He says who he is with each session that he opens.
+      // Credentials are sent only when a session opens, so close the session when they lapse.
       if (this.deps.authContext.mustComeAgain) this.shutDown();
       if (this.shuttingDown) return;
       for (const request of batch.requests) this.onRequest(request);
@@ -170,7 +170,7 @@ export class SessionServer {
     }
   }
 
-  /** Pages with values wait for one another, since each may come with a copy of a large one. */
+  /** Limits concurrent scans with values, because each page may carry a copy of a large value. */
   private maybeServe(work: Work): void {
     if (work.request.type !== 'scan' || !work.request.withValues) void this.serve(work);
     else if (this.scans < LIMITS.maxScansPerSession) void this.serveScan(work);
@@ -185,7 +185,7 @@ export class SessionServer {
     if (next !== undefined && !this.closed) void this.serveScan(next);
   }
 
-  /** Never rejects: whatever goes wrong is the reply. */
+  /** Never rejects; any failure becomes the reply. */
   private serve(work: Work): Promise<void> {
     const { id, request, forwarded, timeoutMs, release } = work;
     this.open++;
@@ -210,7 +210,7 @@ export class SessionServer {
     else this.replies.add(id, reply, this.takesPieces, Math.max(0, startedAtMs + timeoutMs - performance.now()));
   }
 
-  /** Of a request that the service has not seen. */
+  /** Counts and rejects a request that never reached the service. */
   private refuseUncounted(id: number, rpc: string, error: DcacheError, startedAtMs: number): void {
     this.deps.service.counts.onAnswered(rpc, error.code, startedAtMs);
     this.refuse(id, error);
@@ -262,18 +262,21 @@ export class SessionServer {
   }
 }
 
-/** What the other end may send before this one has taken it. HTTP/2's own 64 KiB means a frame back for every few batches of replies. */
+/**
+ * The flow-control window. With HTTP/2's default of 64 KiB, a window update would be needed every few batches of
+ * replies.
+ */
 export const WINDOW_BYTES = 1024 * 1024;
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 /**
- * How much clients may send before this end has taken it. grpc-js heeds `grpc-node.flow_control_window` on the client's side only
- * (grpc-node, pull request 3058), so that a server takes 64 KiB a round trip: half a minute for 64 MiB on a busy machine.
- * Until it does, the option is put where its server looks for HTTP/2 settings. These fields are private there: where a later version
- * has moved them everything still works, with HTTP/2's own window.
+ * Widens the flow-control window of each stream. Call it before the server is bound.
  *
- * Window of each stream. To be called before the server is bound.
+ * grpc-js honours `grpc-node.flow_control_window` only on the client side (grpc-node, pull request 3058), so a server
+ * accepts 64 KiB per round trip: half a minute for 64 MiB on a busy machine. Until that changes, the option is written
+ * where its server reads its HTTP/2 settings. Those fields are private. If a later version moves them, everything still
+ * works with HTTP/2's default window.
  */
 export function widenStreamWindows(server: Server): void {
   const options: unknown = Reflect.get(server, 'commonServerOptions');
@@ -282,7 +285,7 @@ export function widenStreamWindows(server: Server): void {
   Reflect.set(options, 'settings', { ...(isObject(settings) ? settings : {}), initialWindowSize: WINDOW_BYTES });
 }
 
-/** Window of each connection, which all of its streams share. To be called when the server is bound. */
+/** Widens the flow-control window of each connection, which all its streams share. Call it when the server is bound. */
 export function widenConnectionWindows(server: Server): void {
   const listeners: unknown = Reflect.get(server, 'http2Servers');
   if (!(listeners instanceof Map)) return;

@@ -1,8 +1,8 @@
 /**
- * Large values on their way from one client: announced with their requests, granted as far as the budgets of the session and the
- * node allow, oldest first, put together from pieces, and then handed on with their requests. Smaller ones that came whole are handed
- * on under the same budgets. Nothing is done of a request whose
- * value is not whole: when the client gives it up, dies or is too slow, what came of it is dropped.
+ * Receives large values from one client. Each is announced with its request, granted oldest first as the session and
+ * node budgets allow, reassembled from pieces, and then passed on with its request. Smaller values that arrived in one
+ * message are passed on under the same budgets. A request has no effect until its value is complete: if the client
+ * cancels, dies or is too slow, the partial value is dropped.
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -10,45 +10,48 @@ import type { KvRequest } from '../../store/requests.js';
 import { ByteBudget } from '../../links/byte-budget.js';
 import { IncomingValues } from './value-pieces.js';
 
-/** What a node may hold of values on their way in (LIMITS.maxLargeBytesInFlight). Shared by its sessions. */
+/** The node's memory budgets for incoming values (LIMITS.maxLargeBytesInFlight), shared by all its sessions. */
 export class LargeValueBudgets {
   readonly fromClients = new ByteBudget(LIMITS.maxLargeBytesInFlight);
   readonly fromNodes = new ByteBudget(LIMITS.maxLargeBytesInFlight);
-  /** For values that came whole. */
+  /** The budgets for values that arrived in one message. */
   readonly wholeFromClients = new ByteBudget(LIMITS.maxWholeBytesInFlight);
   readonly wholeFromNodes = new ByteBudget(LIMITS.maxWholeBytesInFlight);
-  /** Of those that wait for their turn. */
+  /** The total size of the values that are waiting for budget. */
   waitingBytes = 0;
 }
 
-/** A request whose value is whole. */
+/** A request whose value is complete. */
 export interface WholeUpload {
   readonly id: number;
   readonly request: KvRequest;
   readonly forwarded: boolean;
-  /** Of the request's time, from now. */
+  /** The time left until the request's deadline. */
   readonly timeLeftMs: number;
-  /** To be called when the request is over and its value not needed any more. */
+  /** Must be called when the request has completed and its value is no longer needed. */
   readonly release: () => void;
 }
 
 export interface SessionUploadsDeps {
   readonly budgets: LargeValueBudgets;
-  /** Throws a DcacheError for a request that cannot be, with a value of so many bytes. */
+  /** Throws a DcacheError if the request would be invalid with a value of this size. */
   check(request: KvRequest, valueBytes: number): void;
-  /** The value of that request may be sent. */
+  /** Called when the value of that request may be sent. */
   onGrant(id: number): void;
   onWhole(upload: WholeUpload): void;
-  /** The request is definitely not done. */
+  /** Called when the request is refused, and so definitely has no effect. */
   onRefused(id: number, error: DcacheError): void;
 }
 
 type ValueRequest = Extract<KvRequest, { type: 'set' | 'append' }>;
 
-/** While it is worked on, a value is there in several copies: in the log, on its way to other nodes and to the disk. */
+/**
+ * The size above which a value counts against the budgets. While a value is processed it exists in several copies: in
+ * the log, and on its way to other nodes and to disk.
+ */
 const COUNTED_BYTES = 32 * 1024;
 
-/** Whether the value of a request that came whole counts like one that comes in pieces. */
+/** Returns whether a value that arrived in one message is charged to a budget like one that arrives in pieces. */
 export function hasCountedValue(request: KvRequest): request is ValueRequest {
   return (request.type === 'set' || request.type === 'append') && request.value.length > COUNTED_BYTES;
 }
@@ -59,7 +62,7 @@ interface Upload {
   readonly deadlineMs: number;
   readonly timer: NodeJS.Timeout;
   release: () => void;
-  /** It is handed on, refused or dropped. */
+  /** Called when the upload is passed on, rejected or dropped. */
   onForgotten: () => void;
   isGranted: boolean;
 }
@@ -79,8 +82,8 @@ export class SessionUploads {
   }
 
   /**
-   * @param request without its value, which is still to come and of `valueBytes`.
-   * @throws DcacheError when it can be refused at once.
+   * @param request The request without its value, whose `valueBytes` bytes follow.
+   * @throws DcacheError if the request can be refused immediately.
    */
   announce(id: number, request: KvRequest, valueBytes: number, timeoutMs: number, forwarded: boolean): void {
     if (request.type !== 'set' && request.type !== 'append') {
@@ -102,7 +105,10 @@ export class SessionUploads {
     });
   }
 
-  /** Hands on a request with its value when there is memory to work on it, perhaps at once. @throws DcacheError OVERLOADED */
+  /**
+   * Passes on a request with its value once there is memory to process it, possibly immediately.
+   * @throws DcacheError with OVERLOADED if too many bytes are waiting.
+   */
   addWhole(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): void {
     const { budgets } = this.deps;
     const { value } = request;
@@ -120,7 +126,7 @@ export class SessionUploads {
     upload.release = budget.take(value.length, () => this.finish(id, upload, value));
   }
 
-  /** @throws DcacheError INVALID_ARGUMENT for a piece that nobody has granted, or that is too long. */
+  /** @throws DcacheError with INVALID_ARGUMENT for a piece that was not granted or is too long. */
   onPiece(id: number, data: Uint8Array): void {
     const upload = this.uploads.get(id);
     if (upload === undefined) return; // refused or given up meanwhile
@@ -129,7 +135,7 @@ export class SessionUploads {
     if (value !== undefined) this.finish(id, upload, value);
   }
 
-  /** The client has given the request up. */
+  /** Drops an upload whose request the client has cancelled. */
   drop(id: number): void {
     const upload = this.uploads.get(id);
     if (upload === undefined) return;

@@ -1,9 +1,10 @@
 /**
- * Large values on a Session, at either end: those that go out, cut into pieces, and those that come in, put together again.
+ * Transfers large values on a Session, at either end: it splits outgoing values into pieces and reassembles incoming
+ * ones.
  *
- * A value is announced with the request or reply that it belongs to, sent when the other end has granted it, and sent piece by
- * piece, the values under way in turn. The other end grants what it has memory for. So a large value holds up neither small
- * requests nor other large ones.
+ * A value is announced with its request or reply, and sent once the other end has granted it. The values in flight are
+ * sent piece by piece, round-robin. The other end grants only what it has memory for. A large value therefore blocks
+ * neither small requests nor other large values.
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -11,37 +12,37 @@ import type { PinnedValue } from '../../store/requests.js';
 
 interface Outgoing {
   readonly value: PinnedValue;
-  /** Part to go on with, and how much of it has been sent. */
+  /** The part to continue with, and how much of it has been sent. */
   part: number;
   at: number;
 }
 
 export interface OutgoingPiece {
   readonly id: number;
-  /** A view of the value. */
+  /** A view into the value. */
   readonly data: Uint8Array;
   readonly isLast: boolean;
 }
 
 export class OutgoingValues {
   private readonly announced = new Map<number, PinnedValue>();
-  /** In the order in which they get their turns. */
+  /** The granted values in the order in which they are served. */
   private readonly granted = new Map<number, Outgoing>();
-  /** Handed out to the end, and perhaps not copied yet. */
+  /** The values whose pieces have all been handed out but may not have been copied yet. */
   private readonly sent = new Map<number, PinnedValue>();
 
   get count(): number {
     return this.announced.size + this.granted.size + this.sent.size;
   }
 
-  /** Takes over `value`, which has at least one byte and is released by `drop`. */
+  /** Takes ownership of `value`, which must have at least one byte and is released by `drop`. */
   announce(id: number, value: PinnedValue): void {
     // A collection may have buckets without fields, and no piece is empty.
     const parts = value.parts.filter(({ length }) => length > 0);
     this.announced.set(id, { parts, bytes: value.bytes, release: () => value.release() });
   }
 
-  /** The other end takes it. Without effect for one that has been dropped. */
+  /** Records the other end's grant. Has no effect on a dropped value. */
   grant(id: number): void {
     const value = this.announced.get(id);
     if (value === undefined) return;
@@ -49,7 +50,7 @@ export class OutgoingValues {
     this.granted.set(id, { value, part: 0, at: 0 });
   }
 
-  /** Releases a value, sent or not. */
+  /** Releases a value, whether or not it was sent. */
   drop(id: number): void {
     const value = this.announced.get(id) ?? this.granted.get(id)?.value ?? this.sent.get(id);
     this.announced.delete(id);
@@ -62,7 +63,9 @@ export class OutgoingValues {
     for (const id of [...this.announced.keys(), ...this.granted.keys(), ...this.sent.keys()]) this.drop(id);
   }
 
-  /** The next piece to send, borrowed until the value is dropped; undefined when there is none. */
+  /**
+   * Returns the next piece to send, or undefined if there is none. The piece is borrowed until its value is dropped.
+   */
   next(): OutgoingPiece | undefined {
     const [first] = this.granted;
     if (first === undefined) return undefined;
@@ -91,7 +94,7 @@ interface Incoming {
 export class IncomingValues {
   private readonly values = new Map<number, Incoming>();
 
-  /** Takes memory for a value of `bytes`. */
+  /** Allocates memory for a value of `bytes` bytes. */
   expect(id: number, bytes: number): void {
     this.values.set(id, { value: new Uint8Array(bytes), received: 0 });
   }
@@ -105,8 +108,9 @@ export class IncomingValues {
   }
 
   /**
-   * Copies `data`. @returns the whole value, which is the caller's, with its last piece. Pieces of a value that has been dropped are
-   * none to it. @throws DcacheError INVALID_ARGUMENT for more than was announced.
+   * Copies `data` into the value. Pieces of a dropped value are ignored.
+   * @returns The complete value, which the caller then owns, after its last piece.
+   * @throws DcacheError with INVALID_ARGUMENT if more bytes arrive than were announced.
    */
   add(id: number, data: Uint8Array): Uint8Array | undefined {
     const incoming = this.values.get(id);

@@ -1,11 +1,12 @@
 /**
- * One TCP connection with frames in both directions, the same at the end that made it and at the end that took it. Notices when
- * the other end is gone without a word, which a kernel takes minutes to tell.
+ * This module implements one TCP connection that carries frames in both directions, for both the dialing and the
+ * accepting end. It detects a peer that has silently disappeared, which takes the kernel minutes to report.
  *
- * The end that made it reads large payloads straight to where they stay. So nodes make the data links over which they hear.
+ * The dialing end reads large payloads directly into their final memory. Nodes therefore dial the data links on which
+ * they receive.
  *
- * Frames wait here and not in the socket, which gets some at a time: a ping overtakes those that wait, and that the socket
- * keeps taking them is a sign of life while the other end has no reason to speak.
+ * Frames are queued here rather than in the socket, which gets a few at a time. A ping can thus overtake queued frames,
+ * and the socket's continuing to accept them is a sign of life while the peer has nothing to send.
  */
 import type { OnReadOpts, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -24,16 +25,17 @@ import {
 } from './frame.js';
 import { MAX_HANDSHAKE_BYTES } from './handshake.js';
 
-/** What the socket has of our frames at a time, about. */
+/** The approximate number of frame bytes handed to the socket at a time. */
 const SOCKET_SHARE_BYTES = 1024 * 1024;
 /**
- * What is read in a turn of the event loop, about. While more is there, libuv reads from a socket up to 32 times, which is a hundred
- * milliseconds where segments of a refill come in: timers and requests would wait for all of them.
+ * The approximate number of bytes read per event-loop iteration. While more data is available, libuv reads a socket up
+ * to 32 times, which takes a hundred milliseconds when resync segments arrive. Timers and requests would have to wait
+ * for all of them.
  */
 const TURN_BYTES = 256 * 1024;
-/** A connection that is to end after its last frame ends without it after this. */
+/** The time after which a connection that is closing with a final frame is closed without it. */
 const FAREWELL_MS = 1_000;
-/** Pulses without a sign of life after which the other end counts as gone. */
+/** The number of keepalive intervals without a sign of life after which the peer counts as gone. */
 const MAX_SILENT_PULSES = 3;
 
 const PING = emptyFrame('ping');
@@ -41,24 +43,29 @@ const PONG = emptyFrame('pong');
 
 export interface ConnectionListener {
   /**
-   * All frames that arrived together, but pings and pongs. May throw LinkFault, and `close`. True: nobody looks at their payloads any
-   * more.
+   * Receives all frames that arrived together, except pings and pongs. It may throw LinkFault and may call `close`.
+   * Returns true if their payloads are no longer referenced.
    */
   onFrames(frames: readonly Frame[]): boolean;
-  /** A last frame for an end whose bytes are not understood, if there is one that it might understand. */
+  /**
+   * Returns a final frame for a peer whose bytes are not understood, if there is one that the peer might understand.
+   */
   farewell?(fault: LinkFault): Uint8Array | undefined;
-  /** Once, whatever ended it, and never from within a method of the connection. `cause` is for people. */
+  /**
+   * Called once when the connection closes for any reason, and never from within one of its methods. `cause` is
+   * human-readable.
+   */
   onClosed(fault: LinkFault | undefined, cause: string): void;
 }
 
 export interface ConnectionTimings {
-  /** One end pings the other, and both look for signs of life, in this interval. */
+  /** The interval at which one end pings the other and both check for signs of life. */
   readonly keepaliveMs: number;
-  /** From the beginning of a connection to its greeting. */
+  /** The timeout from the start of a connection to its handshake. */
   readonly greetingMs: number;
 }
 
-/** Makes the connection, with these options for reading. */
+/** Opens the connection with the given read options. */
 export type Dial = (onread: OnReadOpts) => Socket;
 
 interface WaitingFrame {
@@ -73,20 +80,22 @@ export class Connection {
   private readonly scheduler: Scheduler;
   private listener: ConnectionListener;
   private readonly reader = new FrameReader(MAX_HANDSHAKE_BYTES);
-  /** Frames that the socket has not been given. waiting[0..sent) have been. */
+  /** The frames queued for the socket. Those in waiting[0..sent) have already been written to it. */
   private waiting: WaitingFrame[] = [];
   private waitingBytes = 0;
   private open = true;
   private fault: LinkFault | undefined;
   private cause = 'the peer closed it';
-  /** Read since the socket was last found empty, or had to wait for its next turn. */
+  /** The bytes read since the socket was last drained or had to yield to the next event-loop iteration. */
   private readBytes = 0;
-  /** Since the last pulse. */
+  /** The signs of life since the last keepalive. */
   private lifeSigns = 0;
   private silentPulses = 0;
   private cancelTimer: () => void;
 
-  /** @param socket one that was accepted, or how to make one: the end that makes it pings, and the other answers */
+  /**
+   * @param socket An accepted socket, or a function that dials one. The dialing end pings, and the other end responds.
+   */
   constructor(socket: Socket | Dial, timings: ConnectionTimings, scheduler: Scheduler, listener: ConnectionListener) {
     this.pings = typeof socket === 'function';
     this.timings = timings;
@@ -112,35 +121,36 @@ export class Connection {
     this.socket.on('close', () => this.onSocketClosed());
   }
 
-  /** Whether frames still come and go. */
+  /** Whether frames can still be sent and received. */
   get isOpen(): boolean {
     return this.open;
   }
 
-  /** Bytes of frames that the operating system has not taken yet. */
+  /** The frame bytes that the operating system has not accepted yet. */
   get backlogBytes(): number {
     return this.waitingBytes + this.socket.writableLength;
   }
 
-  /** Larger payloads are refused: than a greeting, unless somebody says so. */
+  /** Sets the size above which payloads are refused. The default is the maximum size of a handshake. */
   set maxPayloadBytes(bytes: number) {
     this.reader.maxPayloadBytes = bytes;
   }
 
-  /** What comes from now on is for `listener`, which is told of the end as well. */
+  /** Directs all further frames, and the close notification, to `listener`. */
   handTo(listener: ConnectionListener): void {
     this.listener = listener;
   }
 
-  /** The greeting is over: signs of life are looked for. */
+  /** Ends the handshake phase and starts the keepalive checks. */
   establish(): void {
     this.cancelTimer();
     this.scheduleKeepalive();
   }
 
   /**
-   * Hands a frame over. Nothing happens once the connection has ended.
-   * @param onLeft its bytes are not needed any more. Not called for frames that the end of the connection finds waiting.
+   * Sends a frame and takes ownership of it. It does nothing once the connection is closed.
+   * @param onLeft Called when the bytes are no longer needed. It is not called for frames that are still queued when
+   *   the connection closes.
    */
   send(bytes: Uint8Array, onLeft?: () => void): void {
     if (!this.open) return;
@@ -152,7 +162,7 @@ export class Connection {
     this.feed();
   }
 
-  /** Sends `frame` and nothing else, then ends. */
+  /** Sends `frame` and nothing else, then closes. */
   closeWith(frame: Uint8Array, fault?: LinkFault): void {
     if (!this.open) return;
     this.end(fault);
@@ -160,14 +170,14 @@ export class Connection {
     this.cancelTimer = this.scheduler.after(FAREWELL_MS, () => this.socket.destroy());
   }
 
-  /** Ends at once; what waits is dropped. */
+  /** Closes immediately and drops queued frames. */
   close(): void {
     if (!this.open) return;
     this.end(undefined);
     this.socket.destroy();
   }
 
-  /** Ends at once in a way that the other end notices at once. */
+  /** Closes immediately, in a way that the peer notices immediately. */
   fail(fault: LinkFault): void {
     if (!this.open) return;
     this.end(fault);
@@ -218,7 +228,7 @@ export class Connection {
     };
   }
 
-  /** @param read the bytes, up to `count`; or how many have come to the reader's own memory */
+  /** @param read The bytes, valid up to `count`, or the number of bytes that were read into the reader's own memory. */
   private readonly onRead = (read: Uint8Array | number, count?: number): void => {
     if (!this.open) return;
     this.lifeSigns++;
@@ -245,7 +255,10 @@ export class Connection {
     this.cancelTimer = this.scheduler.after(delayMs, () => this.onKeepalive());
   }
 
-  /** Pulses are counted, not time: when this thread was held up, what the other end sent meanwhile is read before the next one. */
+  /**
+   * Counts keepalives rather than time, so that after a stall of this thread, data that arrived meanwhile is read
+   * before the next keepalive.
+   */
   private onKeepalive(): void {
     this.silentPulses = this.lifeSigns > 0 ? 0 : this.silentPulses + 1;
     this.lifeSigns = 0;
@@ -264,51 +277,58 @@ export class Connection {
   }
 }
 
-/** What is read at a time where no large payload is under way. */
+/** The size of one read while no large payload is in progress. */
 const INBOX_BYTES = 64 * 1024;
-/** So much of a payload is read to its place: for less, a copy costs less than another read. */
+/**
+ * The minimum remainder of a payload that is read directly into its final memory. For less, a copy is cheaper than
+ * another read.
+ */
 const LEAST_DIRECT_BYTES = 16 * 1024;
-/** Payloads up to a quarter of it share a slab. */
+/** The slab size. Payloads of up to a quarter of it share a slab. */
 const SLAB_BYTES = 64 * 1024;
 const LARGEST_REUSED_BYTES = 1024 * 1024;
-/** What may be used again is so much longer at the most: payloads with segments of one length differ a little. */
+/**
+ * Reusable buffers are at most this much longer than needed, because payloads with segments of the same length differ
+ * slightly in size.
+ */
 const REUSED_UNIT_BYTES = 8 * 1024;
-/** Memory that is given away may be larger than what it holds by this part. */
+/** The share by which a buffer that is handed out may exceed its contents. */
 const MAX_WASTE = 1 / 4;
 const NOTHING = new Uint8Array(0);
 
 /**
- * Puts frames together from what a socket reads, cut anywhere. Large payloads are read to where they stay, but for their beginnings; the
- * others are copied out of the memory that all reads share, many into one slab. What nobody looks at any more is used again: V8 collects
- * everything whenever buffers outside of its heap have grown by some megabytes (base/buffer-pool.ts).
+ * Reassembles frames from socket reads that may be split anywhere. Large payloads are read directly into their final
+ * memory, except for their beginnings. Others are copied out of the shared read buffer, many into one slab. Memory that
+ * is no longer referenced is reused, because V8 runs a full collection whenever off-heap buffers have grown by a few
+ * megabytes (base/buffer-pool.ts).
  */
 export class FrameReader {
-  /** Larger payloads are refused. May be changed between two pieces. */
+  /** The size above which payloads are refused. It may be changed between two pieces. */
   maxPayloadBytes: number;
   private readonly headerBytes = new Uint8Array(FRAME_HEADER_BYTES);
-  /** Of headerBytes while `header` is undefined, of payload afterwards. */
+  /** The bytes filled in `headerBytes` while `header` is undefined, and in `payload` afterwards. */
   private used = 0;
-  /** Of the frame that has begun. */
+  /** The header of the incomplete frame. */
   private header: FrameHeader | undefined;
   private payload: Uint8Array | undefined;
-  /** What `payload` is the beginning of, if that may be used again. */
+  /** The buffer that `payload` is a prefix of, if that buffer is reusable. */
   private memory: Uint8Array | undefined;
-  /** The memory of a frame that was handed on with the last piece. */
+  /** The buffer of a frame that was delivered with the last chunk. */
   private lent: Uint8Array | undefined;
   private spare: Uint8Array | undefined;
-  /** slab[0..slabUsed) are payloads; those below slabKept may be looked at for good. */
+  /** slab[0..slabUsed) holds payloads. Those below slabKept may be referenced indefinitely. */
   private slab = NOTHING;
   private slabUsed = 0;
   private slabKept = 0;
   private inbox = NOTHING;
-  /** Where the socket reads to: the inbox, or the rest of `payload`. */
+  /** The buffer that the socket reads into: the inbox, or the rest of `payload`. */
   private target: Uint8Array = NOTHING;
 
   constructor(maxPayloadBytes: number) {
     this.maxPayloadBytes = maxPayloadBytes;
   }
 
-  /** Memory for what is read next; `onRead` says how much it was. */
+  /** Returns the buffer for the next read. `onRead` then reports how many bytes were read. */
   room(): Uint8Array {
     const { payload, used } = this;
     if (payload !== undefined && payload.length - used >= LEAST_DIRECT_BYTES) this.target = payload.subarray(used);
@@ -320,8 +340,8 @@ export class FrameReader {
   }
 
   /**
-   * The frames that are complete now that `count` bytes have been read to where `room` has said.
-   * @throws LinkFault as `take`
+   * Returns the frames that are complete after `count` bytes have been read into the buffer from `room`.
+   * @throws LinkFault, as `take` does.
    */
   onRead(count: number): Frame[] {
     if (this.target === this.inbox) return this.take(this.inbox, count);
@@ -330,8 +350,8 @@ export class FrameReader {
   }
 
   /**
-   * The frames that `piece[0..end)` completes; it is only read.
-   * @throws LinkFault, after which the reader is of no use
+   * Returns the frames that `piece[0..end)` completes. The piece is only read.
+   * @throws LinkFault, after which the reader is unusable.
    */
   take(piece: Uint8Array, end = piece.length): Frame[] {
     const frames: Frame[] = [];
@@ -360,7 +380,7 @@ export class FrameReader {
     }
   }
 
-  /** Nobody looks at the payloads of the frames that came out of the last piece any more. */
+  /** Declares that the payloads of the frames from the last piece are no longer referenced. */
   reuse(): void {
     this.spare = this.lent ?? this.spare;
     this.lent = undefined;
@@ -368,12 +388,12 @@ export class FrameReader {
     if (this.begunInSlab === 0) this.slabUsed = this.slabKept;
   }
 
-  /** Bytes of the slab that the frame which has begun has taken: the last ones. */
+  /** The number of bytes at the end of the slab's used part that the incomplete frame occupies. */
   private get begunInSlab(): number {
     return this.payload !== undefined && this.payload.length <= SLAB_BYTES / 4 ? this.payload.length : 0;
   }
 
-  /** @returns memory of exactly that size, at a multiple of 8; the receiver's until it is given back. */
+  /** @returns a buffer of exactly that size, aligned to 8 bytes. The receiver owns it until it is given back. */
   private memoryFor(bytes: number): Uint8Array {
     if (bytes <= SLAB_BYTES / 4) return this.partOfSlab(bytes);
     if (bytes > LARGEST_REUSED_BYTES) return Buffer.allocUnsafeSlow(bytes);
@@ -394,7 +414,9 @@ export class FrameReader {
     return this.slab.subarray(this.slabUsed - bytes, this.slabUsed);
   }
 
-  /** Moves on in `target` by what `piece` has from `at` on; returns how far that is. */
+  /**
+   * Copies bytes from `piece`, starting at `at`, to the fill position of `target`. Returns the number of bytes copied.
+   */
   private fill(target: Uint8Array, piece: Uint8Array, at: number, end: number): number {
     const { used } = this;
     const count = Math.min(target.length - used, end - at);

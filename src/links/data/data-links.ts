@@ -1,6 +1,7 @@
 /**
- * The data port of a node: the DataLinks of ecc mode over plain TCP, and the door for forwarding links (links/forwarding/). A port and connections of their own, because a grpc-js stream
- * takes several times as long over the same bytes. Loopback by default.
+ * This module is a node's data port. It implements the DataLinks of ecc mode over plain TCP, and is the listener for
+ * forwarding links (links/forwarding/). It has its own port and connections because a grpc-js stream takes several
+ * times as long for the same bytes. It listens on loopback by default.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import type { DataLinkHandler, DataLinks, DataPeer } from '../../actors/ecc/ports.js';
@@ -37,30 +38,35 @@ import { InboundLink, type LinkDeps, type LinkTimings, type OnForwarding } from 
 import { LinkRecord } from './link-record.js';
 import { frameOf, framesOf } from './message-frames.js';
 
-/** More does not wait for the end of the turn: whoever hears takes a frame in one piece. */
+/**
+ * Above this size, messages are sent without waiting for the end of the event-loop iteration, because the receiver
+ * handles a frame in one piece.
+ */
 const GATHERED_BYTES = 128 * 1024;
 
 export interface DataLinksOptions {
-  /** host:port to listen on; loopback and any free port if left out. */
+  /** The host:port to listen on. The default is loopback with any free port. */
   readonly listen?: string;
   readonly self: LinkSelf;
-  /** As this node has applied it; the newest if left out. */
+  /** Returns the cluster version that this node has applied. The default is the newest. */
   readonly clusterVersion?: () => number;
-  /** Called in turns of their own, never from within a method of DataLinks. */
+  /** The handler, which is always called asynchronously, never from within a DataLinks method. */
   readonly handler: DataLinkHandler;
-  /** Called when another node wants to ask what its clients ask it; none may if left out. */
+  /**
+   * Called when another node opens a link to forward its clients' requests. If it is omitted, such links are refused.
+   */
   readonly onForwarding?: OnForwarding;
-  /** The pool that the entries of the messages come from; one of its own if left out. */
+  /** The pool that the messages' entries come from. The default is a private pool. */
   readonly buffers?: BufferPool;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly scheduler?: Scheduler;
   readonly timings?: LinkTimings;
-  /** How nodes know one another; they do not if left out. */
+  /** How nodes authenticate each other. If it is omitted, they do not. */
   readonly security?: Pick<Security, 'dialer' | 'guardNodes'>;
 }
 
-/** A peer that is gone without a word is given up after four pulses. */
+/** The default timings. A peer that silently disappears is given up after four keepalive intervals. */
 export const DEFAULT_TIMINGS: LinkTimings = {
   keepaliveMs: 750,
   greetingMs: 2_000,
@@ -72,16 +78,16 @@ const DEFAULT_LISTEN = '127.0.0.1:0';
 export class SocketDataLinks implements DataLinks {
   private readonly server: Server;
   private readonly deps: LinkDeps;
-  /** To all peers, from whom messages come. */
+  /** The inbound link for each peer, on which its messages arrive. */
   private readonly inbound = new Map<NodeId, InboundLink>();
-  /** Those that have not greeted included. */
+  /** The accepted links, including those that have not completed the handshake. */
   private readonly accepted = new Set<OutboundLink>();
   private readonly sockets = new AcceptedSockets();
-  /** The newest of each node. */
+  /** The newest outbound link for each node. */
   private readonly outbound = new Map<NodeId, { readonly link: OutboundLink; readonly to: GroupMember }>();
   private closed = false;
 
-  /** For openDataLinks. `server` is not listening yet. */
+  /** For use by openDataLinks. `server` must not be listening yet. */
   constructor(server: Server, deps: LinkDeps, guard: PortGuard) {
     this.server = server;
     this.deps = deps;
@@ -128,7 +134,7 @@ export class SocketDataLinks implements DataLinks {
     return this.outbound.get(nodeId)?.link.connectedTo?.incarnation;
   }
 
-  /** Ends all connections at once; what waits is dropped, and the handler hears nothing any more. */
+  /** Closes all connections immediately. Queued messages are dropped, and the handler receives no more calls. */
   async close(): Promise<void> {
     this.closed = true;
     const stopped = new Promise<void>((resolve) => this.server.close(() => resolve()));
@@ -148,7 +154,7 @@ export class SocketDataLinks implements DataLinks {
     if (this.closed) link.close();
   }
 
-  /** A peer that connects anew has lost its earlier connection, though it may not have been noticed here. */
+  /** A peer that reconnects has lost its earlier connection, even if this node has not noticed yet. */
   private onGreeted(link: OutboundLink, to: GroupMember): void {
     const before = this.outbound.get(to.nodeId);
     this.outbound.set(to.nodeId, { link, to });
@@ -168,7 +174,10 @@ export class SocketDataLinks implements DataLinks {
   }
 }
 
-/** @throws {DcacheError} PORT_IN_USE or CONFIG_INVALID when the port cannot be opened; nothing is left open then */
+/**
+ * Opens the data port.
+ * @throws {DcacheError} PORT_IN_USE or CONFIG_INVALID if the port cannot be opened, in which case nothing is left open.
+ */
 export async function openDataLinks(options: DataLinksOptions): Promise<SocketDataLinks> {
   const { listen = DEFAULT_LISTEN, self, handler, scheduler = eventLoopScheduler, timings = DEFAULT_TIMINGS } = options;
   const record = new LinkRecord(options.logger, options.metrics, () => scheduler.nowMs());
@@ -208,18 +217,21 @@ function listenError(error: NodeJS.ErrnoException, listen: string): DcacheError 
   );
 }
 
-/** Whom a link tells of its beginning and end. */
+/** Is notified when a link is established and when it closes. */
 interface OutboundLinkListener {
-  /** It has greeted and was taken in: it takes the place of an earlier one of the same node. */
+  /**
+   * Called when the link has completed the handshake and was admitted. It replaces any earlier link of the same node.
+   */
   onGreeted(link: OutboundLink, to: GroupMember): void;
-  /** Once. `to`: who it was, if it had greeted. Also when it is a link of another kind. */
+  /** Called once, also for links of another kind. `to` is the peer, if it completed the handshake. */
   onClosed(link: OutboundLink, to: GroupMember | undefined): void;
 }
 
 /**
- * What this node says to one peer: a connection that the peer has made. Until it has greeted, it may be anybody; one that greets as a
- * forwarding link is handed on and is none of these. All messages of a turn travel in one frame, or a few when they are large; bulk
- * messages, whose bytes are borrowed, are written at once in frames of their own.
+ * The link on which this node sends to one peer, over a connection that the peer has dialed. The peer is unknown until
+ * its handshake, and a connection whose handshake asks for a forwarding link is handed off. All messages of one
+ * event-loop iteration travel in one frame, or in a few if they are large. Bulk messages, whose bytes are borrowed, are
+ * written immediately in their own frames.
  */
 class OutboundLink {
   private readonly deps: LinkDeps;
@@ -241,7 +253,7 @@ class OutboundLink {
     });
   }
 
-  /** Who hears what is sent; undefined when nobody does. */
+  /** The member that receives what is sent, or undefined if not connected. */
   get connectedTo(): GroupMember | undefined {
     return this.connection.isOpen ? this.to : undefined;
   }

@@ -1,9 +1,9 @@
-/** Collects what goes into one frame after the other, on links whose payloads are lists that end with a zero. */
+/** This module builds consecutive frames for links whose payloads are zero-terminated lists. */
 import { ByteWriter } from '../../base/byte-writer.js';
 import { ByteSlab } from '../../base/bytes.js';
 import { FRAME_HEADER_BYTES, type FrameType, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
 
-/** Longer frames take the memory along that they were written in. */
+/** The longest frame that is copied out. A longer frame takes over the buffer in which it was written. */
 const LONGEST_COPIED_BYTES = 16 * 1024;
 
 export class FrameCollector {
@@ -15,12 +15,12 @@ export class FrameCollector {
     this.type = type;
   }
 
-  /** Of what has been added since the last frame. */
+  /** The number of bytes added since the last frame. */
   get bytes(): number {
     return this.writer.length - FRAME_HEADER_BYTES;
   }
 
-  /** The frame, which is the caller's. The next one begins. */
+  /** Returns the frame, which the caller owns, and starts the next one. */
   take(): Uint8Array {
     const { writer } = this;
     const { length } = writer.uint8(0).align(PAYLOAD_UNIT_BYTES);

@@ -1,29 +1,32 @@
 /**
- * The unit of a data link: what it says beside its payload, and what may be wrong with it.
+ * This module defines the frame of a data link, its header, and the faults that it can have.
  *
  *   frame := mark(1) version(1) type(1) 0(1) payloadBytes(4) payloadCrc(4) headerCrc(4) payload      (little-endian)
  *
- * The header has a checksum of its own, so that a flipped length is noticed before anything waits for that many bytes. Payloads
- * are multiples of 8 long, so that those of a run of frames lie at multiples of 8 where the first does. CRC-32 as zlib
- * computes it, and of all but small frames by zlib: these are the most bytes that a node sees.
+ * The header has its own checksum, so that a corrupted length is detected before the reader waits for that many bytes.
+ * Payload lengths are multiples of 8, so all payloads in a run of frames are 8-byte aligned if the first is. The
+ * checksum is zlib's CRC-32, and zlib computes it for all but small frames, because frames are most of the bytes that a
+ * node handles.
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.js';
 
 /**
- * Stays as it is, as PEER_PROTOCOL does (cluster/membership/node-identity.ts). The header, and the payload of a refusal, are the same in all versions: by
- * them nodes of different versions tell each other.
+ * The link version, which must not change, like PEER_PROTOCOL (cluster/membership/node-identity.ts). The header and the
+ * payload of a refusal are the same in all versions, so that nodes of different versions can report a mismatch to each
+ * other.
  */
 export const DATA_LINK_VERSION = 2;
 export const FRAME_HEADER_BYTES = 16;
 export const PAYLOAD_UNIT_BYTES = 8;
 
-/** No protocol that shares a port with these frames begins so: neither HTTP/2 nor TLS. */
+/** The first byte of a frame. Neither HTTP/2 nor TLS, which share ports with these frames, starts with it. */
 export const MARK = 0xdc;
 /**
- * Position is the number on the wire. From `forwarding` on they are of forwarding links (links/forwarding/), which only nodes that have
- * said that they take them are sent: older ones know none of these. `client` begins the link of a client, `pubsub`
- * one over which a node tells another what was published, `control` one between control threads, `near` that of a near cache.
+ * The frame types, whose indexes are their numbers on the wire. Those from `forwarding` on belong to forwarding links
+ * (links/forwarding/), and are sent only to nodes that have announced support, because older nodes know none of them.
+ * `client` opens a client link, `pubsub` a link on which a node relays published messages, `control` a link between
+ * control threads, and `near` the link of a near cache.
  */
 const TYPES = [
   'refusal',
@@ -44,7 +47,7 @@ export type FrameType = (typeof TYPES)[number];
 
 export interface Frame {
   readonly type: FrameType;
-  /** A multiple of 8 long, and at such an address. Belongs to the receiver. */
+  /** The payload, whose length and address are multiples of 8. The receiver owns it. */
   readonly payload: Uint8Array;
 }
 
@@ -54,7 +57,7 @@ export interface FrameHeader {
   readonly payloadCrc: number;
 }
 
-/** Why a connection is given up. They label metrics. */
+/** The reasons for dropping a connection, which are used as metric labels. */
 export type FaultReason = 'garbage' | 'version' | 'checksum' | 'oversize' | 'malformed' | 'silent' | 'backlog';
 
 export class LinkFault extends Error {
@@ -67,7 +70,7 @@ export class LinkFault extends Error {
   }
 }
 
-/** Fills in the header in front of a payload: `frame` is room for a header, then the payload, padded. */
+/** Fills in the header of `frame`, which consists of space for the header followed by the padded payload. */
 export function sealFrame(type: FrameType, frame: Uint8Array): void {
   const payloadBytes = frame.length - FRAME_HEADER_BYTES;
   assert(payloadBytes % PAYLOAD_UNIT_BYTES === 0, 'payloads are padded');
@@ -80,14 +83,17 @@ export function sealFrame(type: FrameType, frame: Uint8Array): void {
   writeWord(frame, 12, checksumOf(frame, 0, 12));
 }
 
-/** A frame without a payload. */
+/** Returns a frame without a payload. */
 export function emptyFrame(type: FrameType): Uint8Array {
   const frame = new Uint8Array(FRAME_HEADER_BYTES);
   sealFrame(type, frame);
   return frame;
 }
 
-/** @throws LinkFault when these are not the first bytes of a frame, or of one with a payload above the bound */
+/**
+ * Decodes a frame header.
+ * @throws LinkFault if the bytes are not a valid header, or the payload exceeds the limit.
+ */
 export function readHeader(header: Uint8Array, maxPayloadBytes: number): FrameHeader {
   if (header[0] !== MARK) throw new LinkFault('garbage', 'the received data is not a data link frame');
   if (wordAt(header, 12) !== checksumOf(header, 0, 12)) {
@@ -110,17 +116,17 @@ export function readHeader(header: Uint8Array, maxPayloadBytes: number): FrameHe
   return { type, payloadBytes, payloadCrc: wordAt(header, 8) };
 }
 
-/** @throws LinkFault when the payload is not what was sent */
+/** @throws LinkFault if the payload's checksum is wrong. */
 export function checkPayload({ payloadCrc }: FrameHeader, payload: Uint8Array): void {
   if (checksumOf(payload, 0, payload.length) !== payloadCrc)
     throw new LinkFault('checksum', 'the checksum of a frame is wrong');
 }
 
-/** Up to here the call of zlib costs more than its speed brings. */
+/** Up to this length, the overhead of calling zlib outweighs its speed. */
 const SHORT_BYTES = 256;
 const CRC_OF_BYTE = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Uint8Array.of(byte), 0xffffffff));
 
-/** Signed. */
+/** Returns the CRC-32 as a signed integer. */
 function checksumOf(bytes: Uint8Array, from: number, end: number): number {
   if (end - from > SHORT_BYTES) return crc32(bytes.subarray(from, end)) | 0;
   let crc = -1;
@@ -128,7 +134,7 @@ function checksumOf(bytes: Uint8Array, from: number, end: number): number {
   return ~crc;
 }
 
-/** Signed. Not by a DataView, which would have to be made for each frame. */
+/** Reads a signed 32-bit word. It avoids a DataView, which would have to be created for each frame. */
 function wordAt(bytes: Uint8Array, at: number): number {
   return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24);
 }

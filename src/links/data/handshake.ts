@@ -1,7 +1,8 @@
 /**
- * The first frame either way: who is there, and by its type what the connection is for: data messages (`greeting`) or requests of clients
- * (`forwarding`). Whoever does not fit is told why in a refusal, and the connection ends. Tells apart what a mistake can mix up (cluster,
- * node, code); it is no defence against somebody who forges.
+ * This module defines the handshake, the first frame in each direction. It identifies the sender, and its type gives
+ * the purpose of the connection: data messages (`greeting`) or client requests (`forwarding`). A mismatched peer
+ * receives a refusal with the reason, and the connection is closed. The handshake detects configuration mistakes (wrong
+ * cluster, node or code); it is no defence against forgery.
  */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -9,15 +10,15 @@ import { isClusterId, isIncarnation, isNodeId, type NodeId } from '../../base/id
 import type { GroupMember } from '../../cluster/map/cluster-map.js';
 import { DATA_LINK_VERSION, FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js'; // prettier-ignore
 
-/** Of greetings and refusals, and of everything before a greeting was taken. */
+/** The maximum size of a handshake, of a refusal, and of any frame before a handshake has been accepted. */
 export const MAX_HANDSHAKE_BYTES = 1024;
 const MAX_REASON_LENGTH = 500;
 
-/** Who this node is, to all that it has to do with. */
+/** The identity that this node presents to all its peers. */
 export interface LinkSelf extends GroupMember {
-  /** Empty while this node belongs to no cluster for good. */
+  /** Returns the cluster id, or an empty string until this node permanently belongs to a cluster. */
   clusterId(): string;
-  /** Data and parity positions of a group. */
+  /** The numbers of data and parity positions in a group. */
   readonly k: number;
   readonly m: number;
 }
@@ -25,15 +26,15 @@ export interface LinkSelf extends GroupMember {
 export type HandshakeType = Extract<FrameType, 'greeting' | 'forwarding'>;
 
 export interface Handshake extends GroupMember {
-  /** For whom it is meant. */
+  /** The intended recipient. */
   readonly to: NodeId;
-  /** Empty as that of LinkSelf. */
+  /** The cluster id, which may be empty as in LinkSelf. */
   readonly clusterId: string;
   readonly k: number;
   readonly m: number;
 }
 
-/** They label metrics. All but `not-founded` are for a person to put right. */
+/** The refusal reasons, which are used as metric labels. All except `not-founded` need an operator to fix them. */
 const REFUSALS = ['not-founded', 'version', 'cluster', 'node', 'code', 'other'] as const;
 
 export interface Refusal {
@@ -41,7 +42,7 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** Why `self` must not be linked with `other`, or undefined when it may. */
+/** Returns why `self` must not be linked with `other`, or undefined if it may. */
 export function refuseHandshake(self: LinkSelf, other: Handshake): Refusal | undefined {
   const clusterId = self.clusterId();
   if (clusterId === '' || other.clusterId === '') {
@@ -67,7 +68,7 @@ export function refuseHandshake(self: LinkSelf, other: Handshake): Refusal | und
   return undefined;
 }
 
-/** What to tell an end that speaks another version. */
+/** Returns the refusal for a peer that speaks another version. */
 export function refuseVersion(self: LinkSelf): Refusal {
   const message =
     `${self.nodeId} uses version ${DATA_LINK_VERSION} of the data link protocol: run the same version of ` +
@@ -98,17 +99,17 @@ export function readHandshake(payload: Uint8Array): Handshake {
   });
 }
 
-/** That of a client has a password, which may be long. */
+/** The maximum size of a client's handshake, which includes a possibly long password. */
 export const MAX_CLIENT_HANDSHAKE_BYTES = 8 * 1024;
 
-/** Of links to the port for clients: what the two ends say first, in frames of this type. */
+/** The frame types of the handshakes on links to the client port. */
 export type ClientLinkType = Extract<FrameType, 'client' | 'pubsub' | 'near'>;
 
 export interface ClientHandshake {
   readonly clusterId: string;
-  /** As the header of HTTP has it; empty: nothing. */
+  /** The credentials in the format of the HTTP authorization header, or empty if there are none. */
   readonly authorization: string;
-  /** Where a node takes such links itself; empty: nowhere. */
+  /** The address at which the sender accepts such links if it is a node, or empty if it accepts none. */
   readonly address: string;
 }
 
@@ -135,7 +136,7 @@ export function refusalFrame({ reason, message }: Refusal): Uint8Array {
   });
 }
 
-/** A reason that only a later version knows becomes `other`. Throws LinkFault. */
+/** Decodes a refusal. A reason that only a later version knows becomes `other`. Throws LinkFault on invalid input. */
 export function readRefusal(payload: Uint8Array): Refusal {
   return readSmall(payload, (reader) => {
     const name = readText(reader);
@@ -169,7 +170,7 @@ function writeText(writer: ByteWriter, text: string): void {
   writer.lengthAndBytes(new TextEncoder().encode(text));
 }
 
-/** What is no UTF-8 becomes replacement characters. */
+/** Reads a string. Invalid UTF-8 becomes replacement characters. */
 function readText(reader: ByteReader): string {
   return new TextDecoder().decode(reader.lengthAndBytes());
 }

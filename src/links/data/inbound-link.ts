@@ -1,9 +1,11 @@
 /**
- * What one peer says to this node: a connection of this node's making, made again after a pause that grows whenever it ends. Whoever
- * hears makes the connection, because a socket of one's own making can read into memory that is used again (connection.ts).
+ * This module is the link on which this node receives from one peer. This node dials the connection, and redials with a
+ * growing backoff whenever it closes. The receiver dials because only a dialed socket can read into reusable memory
+ * (connection.ts).
  *
- * Answers travel on the connection of the one who hears them. A peer that has just come back says nothing to this node until this end
- * notices, and everybody who waits for its commits waits for that; so its greeting cuts the pause short (`resetBackoff`).
+ * Replies travel on the connection of the node that receives them. A peer that has just returned can send nothing to
+ * this node until this end reconnects, and everything that waits for its commits waits for that too. The peer's
+ * handshake therefore cuts the backoff short (`resetBackoff`).
  */
 import type { DataLinkHandler, DataPeer } from '../../actors/ecc/ports.js';
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
@@ -28,12 +30,12 @@ import {
 import type { LinkRecord } from './link-record.js';
 
 export interface LinkTimings extends ConnectionTimings {
-  /** Pauses before a connection is made again, half to one and a half times as long by chance. */
+  /** The first and the longest reconnect backoff. Jitter scales each by a factor of 0.5 to 1.5. */
   readonly firstPauseMs: number;
   readonly longestPauseMs: number;
 }
 
-/** What all links of a node have in common. */
+/** The dependencies that all links of a node share. */
 export interface LinkDeps {
   readonly self: LinkSelf;
   readonly clusterVersion: () => number;
@@ -43,11 +45,14 @@ export interface LinkDeps {
   readonly record: LinkRecord;
   readonly buffers: BufferPool;
   readonly dialer: Dialer;
-  /** Undefined where no forwarding links are taken. */
+  /** The handler for forwarding links, or undefined if none are accepted. */
   readonly onForwarding: OnForwarding | undefined;
 }
 
-/** Takes over a connection over which `from` will ask what its clients ask it; undefined: none is taken now. */
+/**
+ * Takes over a connection on which `from` will forward its clients' requests. Returns undefined if none is accepted
+ * now.
+ */
 export type OnForwarding = (connection: Connection, from: GroupMember) => ConnectionListener | undefined;
 
 export class InboundLink {
@@ -55,14 +60,16 @@ export class InboundLink {
   private readonly address: Address | undefined;
   private readonly deps: LinkDeps;
   private connection: Connection | undefined;
-  /** The process life that has greeted back on `connection`, and since when it stands. */
+  /**
+   * The incarnation that completed the handshake on `connection`, and the time since which the connection has been up.
+   */
   private greeted: { readonly member: GroupMember; readonly sinceMs: number } | undefined;
   private pauseMs: number;
-  /** Why it was refused, last; told once, however often it is tried. */
+  /** The reason for the last refusal. It is reported once, regardless of the number of retries. */
   private refusal = '';
-  /** While this end waits to connect again. */
+  /** Set while this end waits to reconnect. */
   private cancelRetry: (() => void) | undefined;
-  /** The last life of the peer for whose greeting a pause was cut short, and when. */
+  /** The last peer incarnation whose handshake cut the backoff short, and when that happened. */
   private hurried: { readonly member: GroupMember; readonly atMs: number } | undefined;
   private closed = false;
   private silent = false;
@@ -76,8 +83,9 @@ export class InboundLink {
   }
 
   /**
-   * `peer` has connected to this node, so it can be connected to as well: the pause is over. For one life of a peer only once in the longest
-   * pause, or two ends whose connections break as soon as they stand would drive each other on.
+   * Ends the backoff because `peer` has connected to this node and so must be reachable. This happens at most once per
+   * longest backoff for each incarnation of the peer; otherwise two ends whose connections break immediately would keep
+   * triggering each other.
    */
   resetBackoff(peer: GroupMember): void {
     if (this.closed || (this.greeted !== undefined && this.connection?.isOpen === true)) return;
@@ -93,7 +101,10 @@ export class InboundLink {
     this.dial();
   }
 
-  /** Nothing that arrives afterwards is handed on. The handler is told of the end if the connection stood; not so with `silently`. */
+  /**
+   * Closes the link; nothing that arrives afterwards is delivered. The handler is notified if the connection was
+   * established, unless `silently` is set.
+   */
   close(silently = false): void {
     this.closed = true;
     this.silent = silently;

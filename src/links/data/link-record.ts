@@ -1,4 +1,4 @@
-/** What is written down about data links: counters, and a line in the log that does not repeat itself more than once a minute. */
+/** This module records events on data links: counters, and log lines that repeat at most once a minute. */
 import { LIMITS } from '../../base/limits.js';
 import type { LogFields, Logger } from '../../base/log.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
@@ -6,13 +6,16 @@ import type { LinkFault } from './frame.js';
 import type { Refusal } from './handshake.js';
 
 const QUIET_MS = 60_000;
-/** More subjects at a time than nodes mean that somebody comes under ever new addresses; they share one. */
+/**
+ * The maximum number of log subjects tracked at a time. Having more subjects than nodes means that a peer keeps
+ * appearing under new addresses, so the excess share one subject.
+ */
 const MAX_SUBJECTS = 2 * LIMITS.maxNodes;
 const OTHER_SUBJECTS = 'others';
 
 interface Subject {
   readonly loudAgainMs: number;
-  /** Since the last line. */
+  /** The number of lines suppressed since the last logged one. */
   withheld: number;
 }
 
@@ -36,7 +39,7 @@ export class LinkRecord {
     this.received = traffic('received');
   }
 
-  /** @param peer a node id, or an address while it has not said who it is */
+  /** @param peer The node id, or the address of a peer that has not identified itself. */
   noteFault(peer: string, { reason, message }: LinkFault): void {
     if (reason === 'version') this.countRefusal('version');
     else this.metrics.counter('dataLinkFaults', { reason }).add();
@@ -47,7 +50,7 @@ export class LinkRecord {
     this.metrics.counter('dataLinkRefusals', { reason }).add();
   }
 
-  /** At most one line about a subject a minute; it tells how many were withheld. */
+  /** Logs at most one line per subject per minute, with the number of lines that were suppressed. */
   warn(subject: string, fields: LogFields, message: string): void {
     const nowMs = this.nowMs();
     for (const [name, { loudAgainMs, withheld }] of this.subjects) {

@@ -1,4 +1,7 @@
-/** Data messages in frames: those of one turn in one frame, or in a few when they are large. */
+/**
+ * This module encodes data messages into frames. The messages of one event-loop iteration go in one frame, or in a few
+ * if they are large.
+ */
 import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -8,20 +11,22 @@ import type { DataMessage } from '../../replication/messages.js';
 import { decodeMessageBatch, encodeMessageBatch } from '../../replication/batch-codec.js';
 import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
 
-/** The count of messages, and padding. */
+/** The space for the message count and padding. */
 const FRAMING_BYTES = 16;
-/** Of a frame with messages. */
+/** The maximum payload of a message frame. */
 export const MAX_PAYLOAD_BYTES = LIMITS.maxDataMessageBytes + FRAMING_BYTES;
 
-/** How frames are written. */
+/** The options for writing frames. */
 export interface Framing {
-  /** What they are written in, and may be given back to. */
+  /** The pool that frames are allocated from and may be returned to. */
   readonly buffers: BufferPool;
   /** See `encodeMessageBatch`. */
   readonly joinsPartitions: boolean;
 }
 
-/** Copies what the messages hold. Each frame is of at most maxDataFrameBytes, or of one message. */
+/**
+ * Yields frames with copies of the messages' contents. Each frame has at most maxDataFrameBytes, or a single message.
+ */
 export function* framesOf(
   messages: readonly DataMessage[],
   framing: Framing = { buffers: withoutRecycling(), joinsPartitions: true },
@@ -39,7 +44,7 @@ export function* framesOf(
   if (first < messages.length) yield frameOf(messages.slice(first), bytes, framing);
 }
 
-/** @param sizeBytes of all messages, at most maxDataFrameBytes unless there is one */
+/** @param sizeBytes The total size of the messages, at most maxDataFrameBytes unless there is only one. */
 export function frameOf(
   messages: readonly DataMessage[],
   sizeBytes: number,
@@ -52,7 +57,10 @@ export function frameOf(
   return frame;
 }
 
-/** Byte strings of the messages are views of `payload`, and valid as long as it is. Throws LinkFault. */
+/**
+ * Decodes the messages of a frame. Their byte strings are views of `payload` and are valid as long as it is. Throws
+ * LinkFault on invalid input.
+ */
 export function messagesIn(payload: Uint8Array): DataMessage[] {
   try {
     const reader = new ByteReader(payload);

@@ -1,5 +1,5 @@
 /**
- * How nodes answer on a forwarding link, as the payload of a frame. See request-codec.ts:
+ * This module encodes the replies on a forwarding link as the payload of a frame. See also request-codec.ts.
  *
  *   answers := (id(varint) kind(1 byte) fields)* 0 padding
  */
@@ -14,7 +14,10 @@ import { type Collection, collectionNumber, COLLECTIONS } from '../../store/coll
 import { asRejection, type KeyReply, type ScanEntry } from '../../store/requests.js';
 import { flags, readText, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
 
-/** `by-session`: nothing was done; it, or its answer, is larger than what goes over a link. */
+/**
+ * A reply on a link. `by-session` means that nothing was done, because the request or its reply is too large for a
+ * link.
+ */
 export type Answer =
   | Exclude<KvAnswer, { type: 'pinned' }>
   | { readonly type: 'failed'; readonly error: DcacheError }
@@ -22,13 +25,19 @@ export type Answer =
 
 const ANSWER = { ...REQUEST, 'by-session': 11, failed: 12, missing: 13, 'set-from': 14, 'noted-miss': 21 } as const;
 
-/** A page of which some entries are hashes: their places follow. Only for who asks for that. */
+/** The kind of a scan page in which some entries are hashes; their indexes follow. It is sent only on request. */
 const SCAN_WITH_HASHES = 24;
-/** A count where other databases have keys: how many each has follows. */
+/** The kind of a count when other databases have keys; the count of each follows. */
 const COUNT_WITH_MARKED = 25;
-/** As SCAN_WITH_HASHES, with the kind of each in the lowest three bits: where some are no hashes. */
+/**
+ * Like SCAN_WITH_HASHES, but with each entry's collection type in the lowest three bits. It is used when some
+ * collections are not hashes.
+ */
 const SCAN_WITH_COLLECTIONS = 26;
-/** Of what is known about a key: how many fields it has is told as well; and then, which kind of collection it is. */
+/**
+ * Flags in the description of a key. They indicate that its field count follows, and also which kind of collection it
+ * is.
+ */
 const IS_HASH = 2;
 const IS_COLLECTION = 4;
 
@@ -40,7 +49,7 @@ function readCollection(number: number): Collection {
   return of;
 }
 
-/** Copies keys and values. */
+/** Encodes a reply, copying keys and values. */
 export function writeAnswer(writer: ByteWriter, answer: Answer): void {
   switch (answer.type) {
     case 'get':
@@ -137,7 +146,8 @@ export function writeAnswer(writer: ByteWriter, answer: Answer): void {
 }
 
 /**
- * Keys and values are views of what is read. An error that only a later version knows is OUTCOME_UNKNOWN.
+ * Decodes a reply, whose keys and values are views of the input. An error that only a later version knows becomes
+ * OUTCOME_UNKNOWN.
  * @throws MalformedBytes
  */
 export function readAnswer(reader: ByteReader): Answer {
@@ -238,7 +248,7 @@ export function readAnswer(reader: ByteReader): Answer {
   }
 }
 
-/** Whether whoever gets the answer goes on looking at memory that it was read from. */
+/** Returns whether the reply references the memory that it was decoded from. */
 export function hasBytes(answer: Answer): boolean {
   switch (answer.type) {
     case 'get':
@@ -293,7 +303,7 @@ function readTransactionAnswer(reader: ByteReader): Extract<Answer, { readonly t
   return { type: 'transaction', replies };
 }
 
-/** A value that was asked for, null for none, or undefined. */
+/** Writes an optional value: the requested bytes, null if there are none, or undefined. */
 function writeMaybe(writer: ByteWriter, value: Uint8Array | null | undefined): void {
   writer.uint8(value === undefined ? 0 : value === null ? 1 : 2);
   if (value) writer.lengthAndBytes(value);

@@ -1,4 +1,4 @@
-/** The end of a link that a client has (client-links.ts has the other one). */
+/** This module is the client's end of a client link; client-links.ts has the node's end. */
 import { parseAddress } from '../../base/address.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
 import type { ConnectionTimings } from '../data/connection.js';
@@ -15,15 +15,15 @@ import { RpcClient, type Introduction, type LinkEnd } from './rpc-client.js';
 const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
 
 export interface ClientLinkDeps {
-  /** Of the cluster that is meant. */
+  /** The id of the cluster that the client expects. */
   readonly clusterId: string;
   readonly dialer: Dialer;
   readonly askBySession: (request: KvRequest, timeoutMs: number, caller: Caller) => void;
-  /** Once. */
+  /** Called once when the link closes. */
   readonly onOver: (end: LinkEnd) => void;
 }
 
-/** Undefined where none can be made. */
+/** Dials a client link. Returns undefined if none can be made. */
 export function dialClientLink(address: string, deps: ClientLinkDeps): RpcClient | undefined {
   const { clusterId, dialer } = deps;
   const target = parseAddress(address);
@@ -33,7 +33,7 @@ export function dialClientLink(address: string, deps: ClientLinkDeps): RpcClient
   return new RpcClient(target, { ...deps, scheduler: realScheduler, timings: TIMINGS, introduction });
 }
 
-/** For a link to the client port at `address`. */
+/** Returns the handshake for a link to the client port at `address`. */
 export function clientIntroduction(address: string, guest: ClientHandshake): Introduction {
   return {
     name: address,

@@ -1,6 +1,7 @@
 /**
- * Links that clients make to the client port beside their Sessions: requests and answers in frames, which cost a fraction of HTTP/2.
- * A client says once which cluster it means and who it is. Other nodes come in by the same door, to tell what was published, and in raft mode to pass requests on.
+ * This module accepts the links that clients open to the client port alongside their Sessions. They carry requests and
+ * replies in frames, at a fraction of the cost of HTTP/2. A client states its cluster and its credentials once. Other
+ * nodes use the same listener to relay published messages and, in raft mode, to forward requests.
  */
 import type { Socket } from 'node:net';
 import type { RpcServer } from '../../actors/rpc-server.js';
@@ -26,7 +27,7 @@ import type { PubSub } from '../pubsub/pubsub.js';
 import { authContextWith } from '../../security/basic-login.js';
 import { ForwardingServer } from './forwarding-server.js';
 
-/** A client may be busy with something else for seconds. */
+/** The timings allow for a client that is busy with other work for seconds. */
 const TIMINGS: ConnectionTimings = { keepaliveMs: 5_000, greetingMs: 2_000 };
 
 export class ClientLinks {
@@ -35,7 +36,7 @@ export class ClientLinks {
   private readonly nearLinks = new Set<Connection>();
   private readonly pubSub: PubSub | undefined;
 
-  /** @param pubSub takes what other nodes publish */
+  /** @param pubSub Receives what other nodes publish. */
   constructor(service: RpcServer, logger: Logger, pubSub: PubSub | undefined) {
     this.service = service;
     this.pubSub = pubSub;
@@ -53,13 +54,13 @@ export class ClientLinks {
     connection.maxPayloadBytes = MAX_CLIENT_HANDSHAKE_BYTES;
   }
 
-  /** Takes no more links; what has been accepted is answered, for at most `graceMs`. */
+  /** Stops accepting links, and answers the accepted requests for at most `graceMs`. */
   close(graceMs: number): Promise<void> {
     for (const connection of this.nearLinks) connection.close();
     return this.links.close(graceMs);
   }
 
-  /** Never rejects. Whoever may not come in is told why. */
+  /** Never rejects. A client that is refused is sent the reason. */
   private async admit(
     connection: Connection,
     type: ClientLinkType,
@@ -112,7 +113,7 @@ export class ClientLinks {
       scheduler: eventLoopScheduler,
       metrics: service.metrics,
     });
-    // He may hold what he is not to read any more.
+    // After a change to the users, the client may have cached values that it is no longer allowed to read.
     const forgetUsers = service.access.listen(() => connection.close());
     this.nearLinks.add(connection);
     const end = new NearEnd(connection, TO_HOLDER, TO_NODE, {
@@ -138,7 +139,7 @@ export class ClientLinks {
   }
 }
 
-/** Hears somebody until he has said who he is. */
+/** Listens on a new connection until the client has sent its handshake. */
 class Arrival implements ConnectionListener {
   private readonly onGreeting: (type: ClientLinkType, greeting: ClientHandshake) => void;
   private hasGreeted = false;

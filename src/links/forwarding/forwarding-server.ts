@@ -1,4 +1,7 @@
-/** What is asked of this node on links, by other nodes or by clients: all of them, to be ended together. */
+/**
+ * This module serves the requests that other nodes and clients send over links, and tracks all those links so that they
+ * can be closed together.
+ */
 import { PendingRequest } from '../../actors/data/pending-request.js';
 import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
 import { DcacheError } from '../../base/errors.js';
@@ -13,12 +16,12 @@ import { emptyFrame, LinkFault, type Frame } from '../data/frame.js';
 import type { Answer } from './answer-codec.js';
 import { type AskedRequest, FrameWriter, isSmall, MAX_PAYLOAD_BYTES, requestsIn } from './kv-frames.js';
 
-/** Who asks on a link. */
+/** The requester on a link. */
 export interface Asker {
-  /** For people. */
+  /** A human-readable name. */
   readonly name: string;
   readonly authContext: AuthContext;
-  /** He asks for others, who have been looked at where they came in. */
+  /** Whether it forwards requests for clients that were already authorized at the node where they arrived. */
   readonly forwards: boolean;
 }
 
@@ -36,7 +39,7 @@ export class ForwardingServer {
     this.scheduler = scheduler;
   }
 
-  /** Returns who hears what comes next; undefined: no link is taken now. */
+  /** Takes over a connection. Returns the listener for its further frames, or undefined if no link is accepted now. */
   take(connection: Connection, asker: Asker): ConnectionListener | undefined {
     if (this.stopping) return undefined;
     const link = new AnsweringLink(connection, this.service, asker, this.scheduler, (fault) => {
@@ -48,7 +51,10 @@ export class ForwardingServer {
     return link;
   }
 
-  /** Takes no more links; what has been accepted is answered, for at most `graceMs`. Resolves when all links have ended. */
+  /**
+   * Stops accepting links, and answers the accepted requests for at most `graceMs`. Resolves when all links have
+   * closed.
+   */
   async close(graceMs: number): Promise<void> {
     this.stopping = true;
     for (const link of this.links) link.shutDown();
@@ -68,11 +74,11 @@ const CLOSING = emptyFrame('closing');
 const BY_SESSION: Answer = { type: 'by-session' };
 
 /**
- * The end of a link that answers. Requests are begun in the order in which they were written; answers that are ready in the
- * same turn of the event loop leave in one frame, in any order.
+ * The responding end of a link. Requests start in the order in which they were written. Replies that become ready in
+ * the same event-loop iteration leave in one frame, in any order.
  *
- * A node that stops says so in a last frame, after the answers to everything that it has accepted: what has none by then is definitely not
- * done, also what was on its way.
+ * A stopping node announces this in a final frame, after the replies to everything that it has accepted. Any request
+ * without a reply by then is definitely not done, including those still in flight.
  */
 class AnsweringLink implements ConnectionListener {
   private readonly connection: Connection;
@@ -81,18 +87,18 @@ class AnsweringLink implements ConnectionListener {
   private readonly scheduler: Scheduler;
   private readonly onOver: (fault: LinkFault | undefined) => void;
   private readonly answers = new FrameWriter('answers');
-  /** Accepted and not answered. */
+  /** The number of requests accepted and not yet answered. */
   private open = 0;
   private flushScheduled = false;
   private stopping = false;
-  /** Frames that the operating system has not taken yet. */
+  /** The number of frames that the operating system has not accepted yet. */
   private leaving = 0;
   private readonly onLeft = (): void => {
     this.leaving--;
     this.maybeEnd();
   };
 
-  /** @param onOver once, when the connection has ended */
+  /** @param onOver Called once, when the connection has closed. */
   constructor(
     connection: Connection,
     service: RpcServer,
@@ -108,19 +114,19 @@ class AnsweringLink implements ConnectionListener {
     connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
   }
 
-  /** Answers what has been accepted, accepts nothing more, and ends the link. */
+  /** Stops accepting requests, answers those already accepted, and closes the link. */
   shutDown(): void {
     this.stopping = true;
     this.maybeEnd();
   }
 
-  /** Ends at once. */
+  /** Closes the link immediately. */
   close(): void {
     this.connection.close();
   }
 
   onFrames(frames: readonly Frame[]): boolean {
-    // He says who he is with each link that he makes.
+    // Credentials are sent only in the handshake, so the link is closed when they lapse.
     const { authContext, forwards } = this.asker;
     if (authContext.mustComeAgain || (forwards && !authContext.mayForward)) this.shutDown();
     for (const { type, payload } of frames) {
@@ -197,7 +203,7 @@ class AnsweringLink implements ConnectionListener {
   }
 }
 
-/** One that has come over a link, where it is known by its id. */
+/** A request that arrived over a link, where it is identified by its id. */
 class LinkRequest extends PendingRequest {
   private readonly id: number;
   private readonly onOutcome: (id: number, outcome: KvAnswer | DcacheError) => void;

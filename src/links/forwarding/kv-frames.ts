@@ -1,4 +1,7 @@
-/** Requests and answers of a forwarding link in frames: those of one turn in one, or in a few when they are large. */
+/**
+ * This module encodes the requests and replies of a forwarding link into frames. Those of one event-loop iteration go
+ * in one frame, or in a few if they are large.
+ */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvRequest } from '../../store/requests.js';
@@ -9,17 +12,17 @@ import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
 import { readRequest, writeRequest } from './request-codec.js';
 
 /**
- * Of requests and answers as clients may send and read them: one more whenever an older node or client would not understand them. Who does not know it
- * uses Sessions.
+ * The version of the requests and replies that clients may send and read. It is incremented whenever an older node or
+ * client would not understand them. A peer that does not support it uses Sessions.
  */
 export const CLIENT_LINK_VERSION = 1;
-/** Of a frame, which ends with the request or answer that takes it over maxSessionBatchBytes. */
+/** The maximum payload of a frame, which ends with the request or reply that takes it over maxSessionBatchBytes. */
 export const MAX_PAYLOAD_BYTES = LIMITS.maxSessionBatchBytes + LIMITS.maxForwardedBytes;
 
 export interface AskedRequest {
-  /** Above 0, of all requests of one link. */
+  /** A positive id that is unique among the requests of one link. */
   readonly id: number;
-  /** What is left of it, 1 or more. */
+  /** The remaining timeout, at least 1. */
   readonly timeoutMs: number;
   readonly request: KvRequest;
 }
@@ -30,7 +33,7 @@ export interface GivenAnswer {
 }
 
 export class FrameWriter extends FrameCollector {
-  /** Nothing more should be added to this frame. */
+  /** Whether nothing more should be added to this frame. */
   get isFull(): boolean {
     return this.bytes >= LIMITS.maxSessionBatchBytes;
   }
@@ -44,12 +47,12 @@ export class FrameWriter extends FrameCollector {
   }
 }
 
-/** Keys and values are views of `payload`. Throws LinkFault. */
+/** Decodes the requests of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
 export function requestsIn(payload: Uint8Array): AskedRequest[] {
   return itemsIn(payload, (reader, id) => ({ id, timeoutMs: reader.varint(), request: readRequest(reader) }));
 }
 
-/** Keys and values are views of `payload`. Throws LinkFault. */
+/** Decodes the replies of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
 export function answersIn(payload: Uint8Array): GivenAnswer[] {
   return itemsIn(payload, (reader, id) => ({ id, answer: readAnswer(reader) }));
 }
@@ -69,8 +72,9 @@ function itemsIn<Item>(payload: Uint8Array, read: (reader: ByteReader, id: numbe
 }
 
 /**
- * What goes over a forwarding link: requests that are small and whose answers are, as far as their kind tells. The others go over a Session, which has bounds for large values and pages: also those that may bring a large value back and cannot be asked
- * again, since they change something.
+ * Returns whether a request may use a forwarding link: it must be small, and so must its reply as far as its type
+ * indicates. Other requests use a Session, which has limits for large values and pages. That includes writes that may
+ * return a large value, because they cannot be retried.
  */
 export function isSmall(request: KvRequest): boolean {
   switch (request.type) {

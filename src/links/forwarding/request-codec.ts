@@ -1,10 +1,11 @@
 /**
- * What nodes ask each other on a forwarding link, as the payload of a frame (links/data/frame.ts):
+ * This module encodes the requests that nodes send on a forwarding link as the payload of a frame
+ * (links/data/frame.ts):
  *
  *   requests := (id(varint) timeLeftMs(varint) kind(1 byte) fields)* 0 padding
  *
- * Ids are above 0. Kinds keep their numbers: nodes of different versions talk by them. What a later version changes takes a greeting of
- * its own (links/data/handshake.ts), so that a node is never sent what it cannot read.
+ * Ids are positive. The kind numbers must not change, because nodes of different versions rely on them. A change in a
+ * later version needs its own handshake (links/data/handshake.ts), so that a node is never sent what it cannot read.
  */
 import { assertNever } from '../../base/assert.js';
 import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';
@@ -39,22 +40,28 @@ export const REQUEST = {
   transaction: 17,
   'change-hash': 22,
 } as const;
-/** A get of a part of the value. */
+/** The kind of a get of part of a value. */
 const GET_PART = 18;
-/** A get of what is asked of a hash. */
+/** The kind of a get with a field query on a hash. */
 const GET_HASH = 23;
-/** Stand before a request: a get that notes a miss; the miss, as text, on which a set depends. */
+/**
+ * Prefixes of a request. The first marks a get that records a miss; the second carries, as text, the miss that a set
+ * depends on.
+ */
 const NOTING_MISS = 19;
 const AFTER_MISS = 20;
-/** Stands before a transaction: the script that decides on it. Before its answer: what that has told. */
+/** A prefix that carries the deciding script before a transaction, and the script's result before its reply. */
 export const SCRIPTED = 30;
-/** Lifetime, condition and what else a request says in one bit: all in one byte, by adding one of each. */
+/**
+ * The TTL kind, the condition and the one-bit options of a request share one byte, which is the sum of one value of
+ * each.
+ */
 const LIFETIME = { forever: 0, keep: 1, ttl: 2, until: 3 } as const;
 const CONDITION = { always: 0, absent: 4, present: 8, version: 12 } as const;
 const LIFETIME_BITS = 3;
 const CONDITION_BITS = 12;
 const RETURN_OLD = 16;
-/** Of an expire: a bit for each of LIFETIME_CONDITIONS, from here on. */
+/** In an expire request, the first of the bits for LIFETIME_CONDITIONS, which have one bit each. */
 const FIRST_LIFETIME_CONDITION = 4;
 const RETURN_VALUE = 64;
 const WITH_VALUES = 1;
@@ -62,7 +69,7 @@ const ONE_PARTITION = 2;
 const WITH_HASHES = 4;
 const ONE_DATABASE = 8;
 
-/** Copies key and value. `request` is valid; that a get asks for a pinned value is not written. */
+/** Encodes a valid request, copying its key and value. A get's request for a pinned value is not encoded. */
 export function writeRequest(writer: ByteWriter, request: KvRequest): void {
   if (request.type === 'get' && request.notesMiss === true) writer.uint8(NOTING_MISS);
   if (request.type === 'set' && request.condition.type === 'absent' && request.condition.miss !== undefined) {
@@ -156,7 +163,7 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
 }
 
 /**
- * Keys and values are views of what is read. Whether they are allowed is not looked at (store/requests.ts).
+ * Decodes a request, whose keys and values are views of the input. It does not validate them (store/requests.ts).
  * @throws MalformedBytes
  */
 export function readRequest(reader: ByteReader): KvRequest {
@@ -299,7 +306,7 @@ function readTransaction(reader: ByteReader): Extract<KvRequest, { readonly type
   return { type: 'transaction', key, unchanged, requests };
 }
 
-/** A byte of which only the bits of `known` may be set. */
+/** Reads a byte in which only the bits of `known` may be set. */
 export function flags(reader: ByteReader, known: number): number {
   const bits = reader.uint8();
   if ((bits & ~known) !== 0) throw new MalformedBytes(`unknown flags ${bits}`);
@@ -341,7 +348,7 @@ function writeTimes(writer: ByteWriter, lifetime: Lifetime): void {
   if (lifetime.type === 'until') writer.varint(lifetime.atMs);
 }
 
-/** One more than it is, 0 for ever. */
+/** Writes the time plus one, or 0 for no expiry. */
 export function writeTime(writer: ByteWriter, ms: number | null): void {
   writer.varint(ms === null ? 0 : ms + 1);
 }

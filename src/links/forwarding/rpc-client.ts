@@ -1,5 +1,6 @@
 /**
- * The end of a link for small requests that asks. Who made it, and for whom the requests are, is settled by how the two ends introduce themselves.
+ * This module is the requesting end of a link for small requests. The handshake determines who opened the link and whom
+ * the requests are for.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import type { Address } from '../../base/address.js';
@@ -15,24 +16,30 @@ import type { Dialer } from '../../security/dialer.js';
 import { type Answer, hasBytes } from './answer-codec.js';
 import { answersIn, FrameWriter, MAX_PAYLOAD_BYTES } from './kv-frames.js';
 
-/** What the socket has of our frames at a time, about: the rest waits where it is definitely not done. */
+/**
+ * The approximate number of frame bytes handed to the socket at a time. The remaining requests wait unsent, so they are
+ * definitely not done.
+ */
 const SOCKET_SHARE_BYTES = 1024 * 1024;
-/** A node answers within the request's own time; this is for the way there and back. */
+/** The allowance for the round trip. The node itself replies within the request's timeout. */
 const GRACE_MS = 100;
-/** How often deadlines are looked at, while there are requests under way. */
+/** The interval at which deadlines are checked while requests are in flight. */
 const SWEEP_MS = 50;
-/** Of numbers, kinds and lengths, in what is counted as waiting. */
+/** The bytes of numbers, kinds and lengths that each queued request is assumed to add. */
 const REQUEST_OVERHEAD_BYTES = 32;
 
-/** The first frames either way. */
+/** The handshake of a link in both directions. */
 export interface Introduction {
-  /** The other end, for people. */
+  /** A human-readable name of the other end. */
   readonly name: string;
-  /** Says who this end is. */
+  /** The handshake frame that identifies this end. */
   readonly greeting: Uint8Array;
-  /** Of the frame that answers it. */
+  /** The frame type of the expected response. */
   readonly type: FrameType;
-  /** Why whoever has answered so is not to be asked; undefined: he is. Throws LinkFault. */
+  /**
+   * Returns why the peer that sent this response must not be used, or undefined if it may. Throws LinkFault on invalid
+   * input.
+   */
   refuse(answer: Uint8Array): Refusal | undefined;
 }
 
@@ -41,50 +48,57 @@ export interface RpcClientDeps {
   readonly scheduler: Scheduler;
   readonly timings: ConnectionTimings;
   readonly dialer: Dialer;
-  /** Asks what the other end has referred to the session. */
+  /** Sends a request that the other end has redirected to the session. */
   readonly askBySession: (request: KvRequest, timeoutMs: number, caller: Caller) => void;
-  /** Once. */
+  /** Called once when the link closes. */
   readonly onOver: (end: LinkEnd) => void;
 }
 
-/** How a link has ended, or why it has not come about. Texts are for people. */
+/** Describes how a link closed, or why it could not be established. The texts are human-readable. */
 export interface LinkEnd {
-  /** `refused` by one of the two nodes; `fault`: given up. */
+  /**
+   * The kind of end. `refused` means that one of the two nodes refused the link, and `fault` that it was dropped after
+   * a fault.
+   */
   readonly type: 'refused' | 'not-made' | 'fault' | 'ended';
   readonly cause: string;
 }
 
 interface Open {
   readonly request: KvRequest;
-  /** In the order in which they were asked. */
+  /** A sequence number in submission order. */
   readonly number: number;
   readonly bytes: number;
   readonly timeoutMs: number;
-  /** When this end gives up, on the scheduler's clock. */
+  /** The time at which this end gives up, on the scheduler's clock. */
   readonly deadlineMs: number;
-  /** Whether it was written to the socket, so that the node may do it. */
+  /** Whether the request was written to the socket, so that the node may execute it. */
   mayHaveApplied: boolean;
   settled: boolean;
   readonly caller: Caller;
 }
 
 /**
- * One connection, from its greeting to its end. Requests of one turn of the event loop leave in one frame.
+ * One connection, from its handshake until it closes. The requests of one event-loop iteration leave in one frame.
  *
- * Outcomes: a request is definitely not done (UNREACHABLE) until it is written to the socket; from then on a broken link leaves a write's
- * outcome unknown, unless the node has said in a last frame that it would do nothing more (SHUTTING_DOWN).
+ * A request is definitely not done (UNREACHABLE) until it is written to the socket. From then on, a broken link leaves
+ * the outcome of a write unknown, unless the node has announced in a final frame that it will do nothing more
+ * (SHUTTING_DOWN).
  */
 export class RpcClient implements ConnectionListener {
   private readonly deps: RpcClientDeps;
   private readonly connection: Connection;
-  /** Neither answered nor given up. */
+  /** The number of requests that are neither answered nor abandoned. */
   private pending = 0;
-  /** Those that are to be written, in order, and some that have been given up. */
+  /** The requests waiting to be written, in order. It may include abandoned ones. */
   private queue: Open[] = [];
   private queueBytes = 0;
-  /** Those that have been written, each at its id, from 1 on. No Map, for the reason that base/indexed-set.ts has. */
+  /** The written requests, indexed by id from 1. It is not a Map, for the reason given in base/indexed-set.ts. */
   private readonly written: (Open | 'given-up' | undefined)[] = [undefined];
-  /** That of a request which was given up is not free until its answer has come, or a later one would be given it. */
+  /**
+   * The reusable ids. An abandoned request's id is not free until its reply arrives, or a later request would receive
+   * that reply.
+   */
   private readonly freeIds: number[] = [];
   private readonly frames = new FrameWriter('requests');
   private greeted = false;
@@ -111,23 +125,24 @@ export class RpcClient implements ConnectionListener {
     return this.deps.introduction.name;
   }
 
-  /** Requests that are neither answered nor given up. */
+  /** The number of requests that are neither answered nor abandoned. */
   get inProgress(): number {
     return this.pending;
   }
 
-  /** Whether requests can be asked. */
+  /** Whether requests can be sent. */
   get isReady(): boolean {
     return this.greeted && this.connection.isOpen;
   }
 
-  /** When a request was asked last, on the scheduler's clock; Infinity while one has no answer. */
+  /** The time of the last request on the scheduler's clock, or Infinity while one is unanswered. */
   get lastUsedMs(): number {
     return this.pending > 0 ? Infinity : this.usedMs;
   }
 
   /**
-   * @param request valid and small (kv-frames.ts); handed over. Only while the link is ready.
+   * Sends a request. Call it only while the link is ready.
+   * @param request A valid, small request (kv-frames.ts), whose ownership passes to the link.
    */
   ask(request: KvRequest, timeoutMs: number, caller: Caller): void {
     const bytes = requestBytes(request) + REQUEST_OVERHEAD_BYTES;
@@ -155,7 +170,7 @@ export class RpcClient implements ConnectionListener {
     this.sweepLater();
   }
 
-  /** Fails what is under way, and ends the link at once. */
+  /** Fails the in-flight requests and closes the link immediately. */
   close(): void {
     this.connection.close();
     this.failAll((open) => brokenError(open, `the link to ${this.name} was closed`));
@@ -216,7 +231,7 @@ export class RpcClient implements ConnectionListener {
     }
   }
 
-  /** Everything that the node has done is answered. */
+  /** Called when the node is shutting down and has answered every request that it executed. */
   private onClosing(): void {
     this.connection.close();
     this.failAll(() => new DcacheError('SHUTTING_DOWN', `${this.name} is stopping; try another node`));
@@ -275,7 +290,7 @@ export class RpcClient implements ConnectionListener {
     this.giveUp(() => true, errorFor);
   }
 
-  /** One timer for all (request-router.ts). */
+  /** Uses one timer for all requests (request-router.ts). */
   private sweepLater(): void {
     if (this.sweeping) return;
     this.sweeping = true;
@@ -293,7 +308,7 @@ export class RpcClient implements ConnectionListener {
     });
   }
 
-  /** Those among the requests without an answer, in their order. */
+  /** Returns the unanswered requests that match, in submission order. */
   private opens(isMeant: (open: Open) => boolean): Open[] {
     const written = this.written.filter((open): open is Open => typeof open === 'object' && isMeant(open));
     const waiting = this.queue.filter((open) => !open.settled && isMeant(open));

@@ -1,4 +1,7 @@
-/** The messages of near links as bytes: each begins with its kind, and a 0 ends those of a frame. What is read are views of the payload. */
+/**
+ * Encodes the messages of near-cache links. Each message starts with its kind, and a 0 ends the messages of a frame.
+ * Decoded bytes are views of the payload.
+ */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import type { Promised, ReadAnswer, ToHolder, ToNode } from '../../service/near/messages.js';
@@ -117,12 +120,12 @@ function promiseIn(reader: ByteReader): Promised | undefined {
   return forMs === 0 ? undefined : { forMs, partition: reader.varint(), tag: tagIn(reader), ttlMs: reader.varint() };
 }
 
-/** Tags are signed. */
+/** Reads a tag, which is a signed integer. */
 function tagIn(reader: ByteReader): number {
   return reader.varint() | 0;
 }
 
-/** Of items that begin with a partition. */
+/** Reads a list of items that each start with a partition. */
 function listIn<Item>(reader: ByteReader, read: (partition: number) => Item): Item[] {
   const items: Item[] = [];
   for (let left = reader.varint(); left > 0; left--) items.push(read(reader.varint()));

@@ -1,4 +1,7 @@
-/** The link between a near cache and a node, at the client port. What either end says in a turn leaves together, in its order. */
+/**
+ * This module is the link between a near cache and a node, on the client port. The messages that either end sends in
+ * one event-loop iteration leave together and in order.
+ */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { parseAddress } from '../../base/address.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -14,12 +17,12 @@ import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js'
 
 const TIMINGS: ConnectionTimings = { keepaliveMs: 2_000, greetingMs: 2_000 };
 const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
-/** So much does not wait for the end of the turn. */
+/** At this size, messages are sent without waiting for the end of the event-loop iteration. */
 const FULL_BYTES = 64 * 1024;
-/** The largest message is a renewal that forgets all that a node can have promised. */
+/** The maximum payload. The largest message is a renewal that releases every key that a node can have promised. */
 const MAX_PAYLOAD_BYTES = FULL_BYTES + 8 * LIMITS.maxHeldPairs;
 
-/** A link keeps no program alive; while a read is under way, the timer of the renewals does. */
+/** A scheduler whose timers do not keep the process alive. While a read is in flight, the renewal timer does. */
 const IN_BACKGROUND: Scheduler = {
   ...realScheduler,
   after: (delayMs, task) => {
@@ -29,13 +32,13 @@ const IN_BACKGROUND: Scheduler = {
 };
 
 interface NearListener<Heard> {
-  /** Bytes are borrowed for the call. */
+  /** The message's bytes are borrowed for the duration of the call. */
   onMessage(message: Heard): void;
-  /** Once. */
+  /** Called once. */
   onClosed(): void;
 }
 
-/** Either end, once the greeting is over. */
+/** Either end of the link after the handshake. */
 export class NearEnd<Said, Heard> implements ConnectionListener {
   private readonly connection: Connection;
   private readonly says: NearCodec<Said>;
@@ -51,7 +54,7 @@ export class NearEnd<Said, Heard> implements ConnectionListener {
     connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
   }
 
-  /** Copies its bytes. */
+  /** Queues a message, copying its bytes. */
   send(message: Said): void {
     if (this.writer === undefined) {
       this.writer = new ByteWriter().raw(HEADER_ROOM);
@@ -89,7 +92,9 @@ export class NearEnd<Said, Heard> implements ConnectionListener {
   }
 }
 
-/** The end of a near cache. A node that refuses it, or does not know such links, ends it before it is ready. */
+/**
+ * The near cache's end of the link. A node that refuses it or does not support such links closes it before it is ready.
+ */
 export class NearLink implements ConnectionListener {
   private readonly connection: Connection;
   private readonly listener: NearListener<ToHolder>;
@@ -112,7 +117,7 @@ export class NearLink implements ConnectionListener {
     return this.end !== undefined;
   }
 
-  /** Only when it is ready. */
+  /** Sends a message. Call it only when the link is ready. */
   send(message: ToNode): void {
     this.end?.send(message);
   }
@@ -122,7 +127,7 @@ export class NearLink implements ConnectionListener {
     this.connection.close();
   }
 
-  /** A node says nothing behind its greeting before it is asked. */
+  /** Handles the handshake. A node sends nothing after its handshake until it receives a request. */
   onFrames([greeting]: readonly Frame[]): boolean {
     const { connection } = this;
     if (greeting?.type === 'near') {

@@ -1,11 +1,11 @@
-/** Who listens to which channels at this node. */
+/** This module tracks the subscribers of each channel at this node. */
 import { toLatin1 } from '../../base/bytes.js';
 import { matchesGlob } from '../../base/glob.js';
 
-/** Sharded channels have names of their own, and no pattern fits them. */
+/** The kind of a subscription. Sharded channels have their own namespace, and no pattern matches them. */
 export type Subject = 'channel' | 'pattern' | 'shard';
 
-/** Something that was published. Who listens does not keep its bytes: they may be used again. */
+/** A published message. Subscribers must not retain its bytes, which may be reused. */
 export class Message {
   readonly isSharded: boolean;
   readonly channel: Uint8Array;
@@ -18,7 +18,7 @@ export class Message {
     this.data = data;
   }
 
-  /** As it is sent to all who take it in the form of that name: made once for them. */
+  /** Returns the message in the named encoding, which is built once for all subscribers that use it. */
   inForm(name: string | number, make: (message: this) => Uint8Array): Uint8Array {
     let form = this.forms.get(name);
     if (form === undefined) {
@@ -30,7 +30,7 @@ export class Message {
 }
 
 export interface Subscriber {
-  /** @param pattern that the channel fits; undefined: he has named it */
+  /** @param pattern The pattern that the channel matches, or undefined if the subscriber named the channel itself. */
   onMessage(message: Message, pattern: Uint8Array | undefined): void;
 }
 
@@ -51,7 +51,7 @@ export class Channels {
     return channel.size + pattern.size + shard.size === 0;
   }
 
-  /** The name is kept. */
+  /** Adds a subscription and retains `name`. */
   add(subject: Subject, name: Uint8Array, subscriber: Subscriber): void {
     const text = toLatin1(name);
     const known = this.bySubject[subject].get(text);
@@ -66,7 +66,10 @@ export class Channels {
     if (subscribers?.size === 0) this.bySubject[subject].delete(text);
   }
 
-  /** Hands it to all who listen here. Returns how many have got it; who listens by several names gets it several times. */
+  /**
+   * Delivers a message to all local subscribers and returns the number of deliveries. A subscriber with several
+   * matching subscriptions receives it several times.
+   */
   deliver(message: Message): number {
     const { channel, pattern, shard } = this.bySubject;
     const named = (message.isSharded ? shard : channel).get(toLatin1(message.channel));
@@ -87,7 +90,7 @@ export class Channels {
     return this.bySubject[subject].get(toLatin1(name))?.subscribers.size ?? 0;
   }
 
-  /** Those that somebody listens to. */
+  /** Returns the names that have a subscriber. */
   names(subject: Subject): readonly Uint8Array[] {
     return [...this.bySubject[subject].values()].map(({ name }) => name);
   }

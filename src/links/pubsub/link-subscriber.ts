@@ -1,4 +1,4 @@
-/** A client of our own library on its link: what it listens to, and may publish. */
+/** This module serves the subscriptions and publications of a dcache client library on its link. */
 import { DcacheError } from '../../base/errors.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
@@ -17,9 +17,9 @@ interface Listening extends Subscriber {
   readonly name: Uint8Array;
 }
 
-/** Returns who hears what comes next on the connection. */
+/** Returns the listener for the connection's further frames. */
 export function linkSubscriberOf(pubSub: PubSub, connection: Connection, authContext: AuthContext): ConnectionListener {
-  /** By the number of the question that has begun it. */
+  /** The subscriptions, keyed by the number of the request that created them. */
   const listening = new Map<number, Listening>();
 
   const requireName = (name: Uint8Array, subject?: Subject): void => {
@@ -65,7 +65,7 @@ export function linkSubscriberOf(pubSub: PubSub, connection: Connection, authCon
     return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
   };
   pubSub.guests.set(connection, describe);
-  // Nobody unknown has the node keep memory for him.
+  // An unauthenticated client must not be able to make the node hold memory for it.
   if (authContext.isFree() || authContext.user !== undefined) connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
 
   const end = new PubSubResponder({

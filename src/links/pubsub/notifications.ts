@@ -1,21 +1,28 @@
 /**
- * Keyspace notifications: what happens to the keys that this node leads is published as Redis does it. Which events are is one setting of
- * the whole cluster, in Redis' letters; it stands in the Raft log beside the list of nodes, so it outlives any node.
+ * This module implements keyspace notifications: events on the keys for which this node is primary are published as in
+ * Redis. One cluster-wide setting, in Redis flag letters, selects the events. It is stored in the Raft log with the
+ * member list, so it outlives any node.
  */
 import { concatBytes, fromLatin1 } from '../../base/bytes.js';
 import { databaseOf, nameOf } from '../../store/databases.js';
 import type { KeyEvent } from '../../store/requests.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 
-/** What `A` stands for, in the order in which Redis names them. `d` is for modules, of which there are none. */
+/**
+ * The flags that `A` stands for, in the order in which Redis lists them. `d` is for Redis modules, of which there are
+ * none.
+ */
 const USUAL = 'g$lshzxetd';
-/** `m`, for reads that miss, is left out: a read looks at no table. */
+/** The supported flags. `m`, for key misses, is omitted because a read consults no watch table. */
 export const EVENT_LETTERS = `A${USUAL}nKE`;
 
-/** A node that has not applied a setting by then is behind, or somebody else has changed it again. */
+/**
+ * How long to wait for a setting. A node that has not applied it by then is lagging, or another client has changed it
+ * again.
+ */
 const SETTLING_MS = 5_000;
 
-/** As CONFIG GET tells it; undefined if it has a letter that means nothing here. */
+/** Returns the setting as CONFIG GET reports it, or undefined if it contains an unsupported letter. */
 export function settingOf(letters: string): string | undefined {
   if (Array.from(letters).some((letter) => !EVENT_LETTERS.includes(letter))) return undefined;
   const meant = letters.replace('A', USUAL);
@@ -36,7 +43,7 @@ export class Notifications {
     this.publish = publish;
   }
 
-  /** As this node has applied it. */
+  /** The setting that this node has applied. */
   get setting(): string {
     return this.letters;
   }
@@ -49,7 +56,7 @@ export class Notifications {
     for (const look of this.awaited) look();
   }
 
-  /** Resolves when this node goes by that setting, or will not soon. */
+  /** Resolves when this node has applied the setting, or after a timeout. */
   untilSetting(letters: string): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {

@@ -1,7 +1,8 @@
 /**
- * The end of a link over which a node, or a client, asks a node about channels: one connection to its client port, from the greeting to the end. Questions of one
- * turn of the event loop leave together, and are looked at in their order. What is asked before the greeting is over waits for it. Nothing is asked
- * twice: when the link breaks, nobody knows who has got the messages under way.
+ * This module is the requesting end of a Pub/Sub link from a node or client to a node: one connection to its client
+ * port, from the handshake until it closes. The requests of one event-loop iteration leave together and are processed
+ * in order. Requests made during the handshake wait for it. Nothing is retried, because after a link breaks it is
+ * unknown who received the messages in flight.
  */
 import { parseAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
@@ -16,16 +17,16 @@ import type { Message } from './channels.js';
 import { type Answer, answersIn, Batch, messagesIn, type Question } from './questions.js';
 
 const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 1_000 };
-/** Of a frame: a message, and what has come together before it. */
+/** The maximum payload of a frame: one message plus whatever was batched before it. */
 export const MAX_PAYLOAD_BYTES = 2 * LIMITS.maxRedisRequestBytes;
 
 export interface PeerLinkDeps {
-  /** Without a cluster: whichever it is. */
+  /** The handshake. An empty cluster id accepts any cluster. */
   readonly greeting: Partial<ClientHandshake> & Pick<ClientHandshake, 'clusterId'>;
   readonly dialer: Dialer;
-  /** What was published for the question of that number. Its bytes may be used again afterwards. */
+  /** Receives a message for the subscription request with that number. Its bytes may be reused afterwards. */
   readonly onMessage?: (number: number, message: Message) => void;
-  /** Once. */
+  /** Called once when the link closes. */
   readonly onOver: () => void;
 }
 
@@ -52,17 +53,17 @@ export class PeerLink implements ConnectionListener, WaitQueueOwner {
     this.connection.send(clientHandshakeFrame('pubsub', greeting));
   }
 
-  /** The two ends have known each other. */
+  /** Whether the handshake has completed. */
   get hasStood(): boolean {
     return this.hasGreeted;
   }
 
-  /** Why it was not let in; empty: nobody has said so. */
+  /** The reason why the link was refused, or empty if none was given. */
   get refusal(): string {
     return this.refusalText;
   }
 
-  /** Of the question that was asked last. */
+  /** The number of the latest request. */
   get lastNumber(): number {
     return this.asked;
   }
@@ -71,7 +72,7 @@ export class PeerLink implements ConnectionListener, WaitQueueOwner {
     return this.hasGreeted && this.connection.isOpen;
   }
 
-  /** Resolves with undefined when the link breaks before there is an answer. */
+  /** Sends a request. Resolves with undefined if the link breaks before the reply arrives. */
   ask(question: Question): Promise<Answer | undefined> {
     if (!this.connection.isOpen) return Promise.resolve(undefined);
     const number = ++this.asked;

@@ -1,11 +1,12 @@
 /**
- * Publish and subscribe over all nodes: a message goes to whoever listens at this node, and to every other node, which hands it to those who listen there.
- * Nothing is kept. The same links carry the turns of clients that wait for keys (service/waiting), and changes of
- * keys that clients cache (service/tracking).
+ * This module implements cluster-wide Pub/Sub. A message goes to the subscribers at this node and to every other node,
+ * which delivers it to its own subscribers. Nothing is stored. The same links carry the wake-ups of clients that are
+ * blocked on keys (service/waiting), and the invalidations of keys that clients cache (service/tracking).
  *
- * The rule: when somebody is told that he listens, every node that is up has a link to his. So whatever is published from then on reaches him, and messages
- * of one publisher come in order, once or not at all. Links are made with the first message, or with the first who listens; a cluster that has neither pays
- * nothing. A node that cannot be reached is tried again, and nobody waits for it.
+ * Invariant: when a subscription is confirmed, every node that is up has a link to the subscriber's node. Everything
+ * published from then on therefore reaches the subscriber, and the messages of one publisher arrive in order and at
+ * most once. Links are opened on the first message or the first subscription, so a cluster with neither pays nothing.
+ * An unreachable node is retried, and no client waits for it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
@@ -27,44 +28,47 @@ import { MAX_PAYLOAD_BYTES, PeerLink } from './peer-link.js';
 import type { Answer, Question } from './questions.js';
 import { mayUseChannel } from './rights.js';
 
-/** A node that could not be reached is tried again after this. */
+/** The backoff before an unreachable node is retried. */
 const PAUSE_MS = 500;
-/** While somebody listens here, nodes without a link to this one are asked for one so often, and nobody waits longer for it. */
+/**
+ * While this node has subscribers, it asks nodes without a link to it to open one at this interval. No subscriber waits
+ * longer than this for a link.
+ */
 const HEARD_CHECK_MS = 1_000;
 
 const NOTHING: Answer = { numbers: [], names: [] };
 
 export interface PubSubDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
-  /** Of the client port, as the others know it. */
+  /** The address of the client port, as the other nodes know it. */
   readonly ownAddress: string;
   readonly dialer: Dialer;
   readonly logger: Logger;
   readonly watch: KeyWatch;
-  /** Has the setting logged, if this node leads Raft; else calls `there` with the client address of the one that does. */
+  /** Proposes the setting if this node is the Raft leader; otherwise calls `there` with the leader's client address. */
   readonly setKeyEvents: (letters: string, there: (leader: string) => Promise<void>) => Promise<void>;
 }
 
 export class PubSub {
   private readonly deps: PubSubDeps;
   private readonly here = new Channels();
-  /** To other nodes, by client address. */
+  /** The links to other nodes, by client address. */
   private readonly links = new Map<string, PeerLink>();
-  /** Those that could not be reached last, and until when they are not tried again. */
+  /** The nodes that were unreachable at the last attempt, with the time until which they are not retried. */
   private readonly lost = new Map<string, number>();
-  /** Nodes that have a link to this one. */
+  /** The nodes that have a link to this node. */
   private readonly heardBy = new Map<string, Connection>();
   /** The links of the client library, each with a function that describes its client. */
   readonly guests = new Map<Connection, () => Connected>();
   readonly mayUse = mayUseChannel;
   private heardCheck: NodeJS.Timeout | undefined;
-  /** Clients of this node that wait for what a key will have. */
+  /** This node's clients that are blocked on keys. */
   readonly waits: Waits;
-  /** Those of all nodes that wait for keys which are led here. */
+  /** The blocked clients of all nodes that wait for keys for which this node is primary. */
   private readonly lines: WaitQueues;
   readonly tracked: TrackedKeys;
   readonly notifications: Notifications;
-  /** The other nodes; undefined when they may have changed. */
+  /** The addresses of the other nodes; undefined when they may have changed. */
   private addresses: readonly string[] | undefined;
   private closed = false;
 
@@ -89,14 +93,17 @@ export class PubSub {
     });
   }
 
-  /** Returns how many have got it, wherever they are, as soon as that is known. The message leaves before this returns. */
+  /**
+   * Publishes a message and resolves with the cluster-wide number of receivers as soon as it is known. The message is
+   * sent before this returns.
+   */
   publish(isSharded: boolean, channel: Uint8Array, data: Uint8Array): Promise<number> {
     const answers = this.askOthers({ type: 'publish', isSharded, channel, data });
     const here = this.here.deliver(new Message(isSharded, channel, data));
     return answers.then((found) => found.reduce((sum, { numbers }) => sum + (numbers[0] ?? 0), here));
   }
 
-  /** Resolves when he hears what is published at any node. */
+  /** Subscribes, and resolves once the subscriber receives what is published at any node. */
   async subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
     for (const name of names) this.here.add(subject, name, subscriber);
     const isHeard = this.beHeard((address) => !this.lost.has(address));
@@ -108,8 +115,9 @@ export class PubSub {
   }
 
   /**
-   * Changes which events of keys are published. Resolves when all nodes that can be reached go by it; rejects with a DcacheError.
-   * @param letters as `settingOf` gives them
+   * Changes which keyspace events are published. Resolves when all reachable nodes have applied the setting; rejects
+   * with a DcacheError.
+   * @param letters The setting as `settingOf` returns it.
    */
   async notifyOf(letters: string): Promise<void> {
     await this.proposeSetting(letters);
@@ -125,7 +133,7 @@ export class PubSub {
     });
   }
 
-  /** How many listen to each of those, at all nodes. */
+  /** Returns the cluster-wide number of subscribers for each name. */
   async count(subject: Subject, names: readonly Uint8Array[]): Promise<readonly number[]> {
     const others = await this.askOthers({ type: 'count', subject, names });
     return names.map((name, i) => {
@@ -133,14 +141,17 @@ export class PubSub {
     });
   }
 
-  /** To what somebody listens at any node; each once. */
+  /** Returns the distinct names that have a subscriber at any node. */
   async names(subject: Subject): Promise<readonly Uint8Array[]> {
     const others = await this.askOthers({ type: 'names', subject });
     const all = [...this.here.names(subject), ...others.flatMap(({ names }) => names)];
     return [...new Map(all.map((name) => [Buffer.from(name).toString('latin1'), name])).values()];
   }
 
-  /** Takes a link that another node has made. Returns who hears what comes next. @param from where that node takes links */
+  /**
+   * Accepts a link that another node has opened, and returns the listener for its further frames.
+   * @param from The address at which that node accepts links.
+   */
   take(connection: Connection, from: string): ConnectionListener {
     this.heardBy.get(from)?.close();
     this.heardBy.set(from, connection);
@@ -212,7 +223,7 @@ export class PubSub {
     }
   }
 
-  /** It is asked something, so that the link stands when there is an answer. */
+  /** Sends the node a request, so that the link is established by the time this resolves. */
   private async hear(address: string): Promise<Answer> {
     this.lost.delete(address);
     if (this.others.includes(address))
@@ -226,7 +237,7 @@ export class PubSub {
     return this.addresses;
   }
 
-  /** Asks all nodes that can be reached. Their answers, without those that never came. */
+  /** Sends the request to all reachable nodes and returns the replies that arrived. */
   private async askOthers(question: Question): Promise<readonly Answer[]> {
     const asked = this.others.flatMap((address) => {
       const wasLost = this.lost.has(address);
@@ -238,7 +249,7 @@ export class PubSub {
     return answers.filter((answer) => answer !== undefined);
   }
 
-  /** Undefined while it is not tried. */
+  /** Returns undefined during the backoff after a failed connection. */
   private linkTo(address: string): PeerLink | undefined {
     const known = this.links.get(address);
     if (known !== undefined || this.closed) return known;
@@ -259,7 +270,10 @@ export class PubSub {
     return link;
   }
 
-  /** Resolves when each of the nodes that are meant has a link to this one, or cannot be reached; undefined: they have. */
+  /**
+   * Resolves when each selected node has a link to this node or is unreachable. Returns undefined if all have one
+   * already.
+   */
   private beHeard(isMeant: (address: string) => boolean): Promise<unknown> | undefined {
     const deaf = this.others.filter((address) => !this.heardBy.has(address));
     if (deaf.length === 0) return undefined;

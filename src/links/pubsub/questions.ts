@@ -1,4 +1,4 @@
-/** What nodes ask one another about channels and clients that wait, and the frames in which they do. */
+/** This module defines the requests that nodes send each other about channels and blocked clients, and their frames. */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
@@ -8,42 +8,47 @@ import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, seal
 import { Message, type Subject } from './channels.js';
 
 export type Question =
-  /** Hands a message to all who listen there. Answered with how many they are. */
+  /** Delivers a message to all subscribers at the receiving node. The reply is their number. */
   | {
       readonly type: 'publish';
       readonly isSharded: boolean;
       readonly channel: Uint8Array;
       readonly data: Uint8Array;
     }
-  /** How many listen to each of those. */
+  /** Asks for the number of subscribers of each name. */
   | { readonly type: 'count'; readonly subject: Subject; readonly names: readonly Uint8Array[] }
-  /** To what somebody listens. */
+  /** Asks for the names that have subscribers. */
   | { readonly type: 'names'; readonly subject: Subject }
-  /** Answered when that node, which has listeners, hears what is published there. */
+  /** Answered once the node at `address`, which has subscribers, receives what is published at the receiver. */
   | { readonly type: 'hear'; readonly address: string }
-  /** As a WaitQueueOwner is asked: answered with 1 when it is that client's turn, with 0 when he has left. */
+  /** Waits as with a WaitQueueOwner. The reply is 1 when the client is woken, or 0 when it has left the queue. */
   | { readonly type: 'turn'; readonly ticket: Ticket }
-  /** The number of a ticket. */
+  /** Leaves the queue. `number` is that of a ticket. */
   | { readonly type: 'leave'; readonly number: number }
-  /** `notify`: has the Raft leader change which events of keys are published. `notifies`: answered when that node goes by it. */
+  /**
+   * `notify` asks the Raft leader to change which keyspace events are published. `notifies` is answered once the
+   * receiver uses that setting.
+   */
   | { readonly type: 'notify' | 'notifies'; readonly letters: string }
-  /** Of which keys that node is to be told, for as long as this link stands. */
+  /** Sets the keys whose changes the sender is notified of, for as long as this link is up. */
   | InterestChange
-  /** Those have changed, or without any, all. Answered when the clients there are told. */
+  /**
+   * The named keys have changed, or all keys if none is named. Answered once the receiver's clients have been notified.
+   */
   | { readonly type: 'changed'; readonly names: readonly Uint8Array[] }
-  /** Of a client: tells him from now on what is published there, under the number of this question. */
+  /** Subscribes a client. Published messages are then delivered under the number of this request. */
   | { readonly type: 'listen'; readonly subject: Subject; readonly name: Uint8Array }
-  /** Ends what the question of that number has begun. */
+  /** Cancels the subscription created by the request with that number. */
   | { readonly type: 'unlisten'; readonly number: number };
 
 export interface Answer {
   readonly numbers: readonly number[];
   readonly names: readonly Uint8Array[];
-  /** Why there is none. */
+  /** The error, if the request failed. */
   readonly failure?: DcacheError;
 }
 
-/** Position is the number on the wire. */
+/** The request types, whose indexes are their numbers on the wire. */
 const TYPES = [
   'publish',
   'count',
@@ -63,7 +68,7 @@ const TYPES = [
 const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
 const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
 
-/** Questions, or answers, that leave together: each has a number above 0 in front. */
+/** A batch of requests or replies that are sent together, each preceded by a positive number. */
 export class Batch {
   private writer = new ByteWriter().raw(HEADER_ROOM);
 
@@ -75,7 +80,7 @@ export class Batch {
     writeQuestion(this.writer.varint(number).uint8(TYPES.indexOf(question.type)), question);
   }
 
-  /** For whoever has asked for it by the question of that number. */
+  /** Adds a message for the subscription request with that number. */
   addMessage(number: number, { channel, data }: Message): void {
     this.writer.varint(number).lengthAndBytes(channel).lengthAndBytes(data);
   }
@@ -88,7 +93,7 @@ export class Batch {
     if (failure !== undefined) this.writer.lengthAndBytes(Buffer.from(failure.message));
   }
 
-  /** The frame. The next batch begins. */
+  /** Returns the frame and starts the next batch. */
   take(type: Extract<FrameType, 'requests' | 'answers' | 'messages'>): Uint8Array {
     const frame = this.writer.uint8(0).align(PAYLOAD_UNIT_BYTES).finish();
     sealFrame(type, frame);
@@ -97,7 +102,10 @@ export class Batch {
   }
 }
 
-/** Bytes are views of `payload`. @throws LinkFault */
+/**
+ * Decodes requests, whose bytes are views of `payload`.
+ * @throws LinkFault
+ */
 export function questionsIn(payload: Uint8Array): readonly (readonly [number, Question])[] {
   return itemsIn(payload, readQuestion);
 }
@@ -114,7 +122,10 @@ export function answersIn(payload: Uint8Array): readonly (readonly [number, Answ
   });
 }
 
-/** Bytes are views of `payload`. @throws LinkFault */
+/**
+ * Decodes messages, whose bytes are views of `payload`.
+ * @throws LinkFault
+ */
 export function messagesIn(payload: Uint8Array): readonly (readonly [number, Message])[] {
   return itemsIn(payload, (reader) => new Message(false, reader.lengthAndBytes(), reader.lengthAndBytes()));
 }
@@ -123,7 +134,7 @@ function textIn(reader: ByteReader): string {
   return Buffer.from(reader.lengthAndBytes()).toString();
 }
 
-/** Each item has a byte at least. */
+/** Reads an item count and checks it against the remaining input, since each item takes at least one byte. */
 function countIn(reader: ByteReader): number {
   const count = reader.varint();
   if (count > reader.remaining) throw new MalformedBytes(`${count} items in ${reader.remaining} bytes`);

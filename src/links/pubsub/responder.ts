@@ -1,4 +1,6 @@
-/** The end of a link that answers questions about channels. They are looked at in the order in which they were written. */
+/**
+ * This module is the responding end of a Pub/Sub link. Requests are processed in the order in which they were written.
+ */
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Connection, ConnectionListener } from '../data/connection.js';
@@ -8,9 +10,9 @@ import { type Answer, Batch, type Question, questionsIn } from './questions.js';
 
 export interface AnsweringDeps {
   readonly connection: Connection;
-  /** May throw, or reject with, a DcacheError. */
+  /** Handles a request. It may throw, or reject with, a DcacheError. */
   answer(question: Question, number: number): Answer | Promise<Answer>;
-  /** Once. */
+  /** Called once when the link closes. */
   onClosed(fault: LinkFault | undefined): void;
 }
 
@@ -36,7 +38,10 @@ export class PubSubResponder implements ConnectionListener {
     this.deps.onClosed(fault);
   }
 
-  /** Tells what was published. @param number of the question that asked for it */
+  /**
+   * Sends a published message.
+   * @param number The number of the subscription request.
+   */
   tell(number: number, message: Message): void {
     this.messages.addMessage(number, message);
     this.flushLater();
@@ -59,7 +64,7 @@ export class PubSubResponder implements ConnectionListener {
     this.flushLater();
   }
 
-  /** Answers first: that somebody listens is told before the first message. */
+  /** Sends replies first, so that a subscription is confirmed before its first message. */
   private flushLater(): void {
     if (this.isFlushDue) return;
     this.isFlushDue = true;

@@ -1,4 +1,4 @@
-/** Which channels somebody may listen to and publish on. */
+/** This module decides which channels a client may subscribe and publish to. */
 import { mayUseKey, type User } from '../../cluster/users/users.js';
 import type { AuthContext } from '../../service/access.js';
 import { literalPrefix, matchesGlob } from '../../base/glob.js';
@@ -18,7 +18,10 @@ function hasChannel(user: User, name: Uint8Array, isPattern: boolean): boolean {
   return channels.some((own) => (isPattern ? covers(own, name) : matchesGlob(own, name)));
 }
 
-/** Whether it is plain to see that whatever fits `pattern` fits `own`: they are the same, or `own` is a beginning of it and a star. */
+/**
+ * Returns whether everything that matches `pattern` evidently matches `own`: they are equal, or `own` is a prefix of it
+ * followed by a star.
+ */
 function covers(own: Uint8Array, pattern: Uint8Array): boolean {
   const isBeginning = own.at(-1) === STAR && Buffer.compare(literalPrefix(own), own.subarray(0, -1)) === 0;
   return Buffer.compare(own, pattern) === 0 || (isBeginning && matchesGlob(own, literalPrefix(pattern)));

@@ -1,4 +1,4 @@
-/** Commands that wait until a key has something for them. In scripts and transactions they do not wait. */
+/** Implements blocking commands, which wait until a key has data. In scripts and transactions they do not block. */
 import { DcacheError } from '../../base/errors.js';
 import type { Finding } from '../../service/waiting/waits.js';
 import { isStorableKey } from '../../store/requests.js';
@@ -10,14 +10,14 @@ import type { Reply } from '../resp/replies.js';
 import { type HandlerRow, handlerCommand, runHandler, YIELDED } from './collection-command.js';
 
 export interface BlockingRow extends HandlerRow {
-  /** Which of its keys may bring something. */
+  /** Returns the keys that the command waits on. */
   readonly waitsFor?: (args: readonly Buffer[]) => readonly Buffer[];
-  /** The words of a request that is about one of them alone. */
+  /** Returns the arguments of the same command for just one of its keys. */
   readonly withOne: (args: readonly Buffer[], key: Buffer) => readonly Buffer[];
   readonly timeout: (args: readonly Buffer[]) => Buffer | undefined;
 }
 
-/** What a timer takes at most. Who asks for more waits for ever. */
+/** The longest delay that a timer supports. A longer timeout blocks forever. */
 const MOST_MS = 2 ** 31 - 1;
 const NOTHING = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
 const NO_ARRAY: Reply = { type: 'no-array' };
@@ -59,13 +59,22 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
 
 interface Waiting {
   readonly waitMs: number;
-  /** Also the type of the keys that bring something. */
+  /** The command group, which is also the type of the keys that can unblock the command. */
   readonly group: CommandGroup;
-  /** Those of a kind find nothing where one of them did not. Undefined: each finds what it looks for. */
+  /**
+   * If one waiter of a kind finds nothing, neither will the others of that kind. Undefined if each waiter looks for
+   * something different.
+   */
   readonly kind?: string;
-  /** The command is repeated, and so fails, when a key is gone or has another type. Otherwise the client waits on. */
+  /**
+   * If set, the command is retried, and thus fails, when a key is deleted or changes type. Otherwise the client keeps
+   * waiting.
+   */
   readonly needsKeys?: true;
-  /** The command for all its keys, without waiting. @param yields it may answer YIELDED */
+  /**
+   * Runs the command on all its keys without blocking.
+   * @param yields Whether it may return YIELDED.
+   */
   readonly attempt: (yields: boolean) => Promise<Reply>;
   readonly take: (key: Buffer) => Promise<Reply>;
 }
@@ -113,7 +122,10 @@ async function waitInLine(
   return reply;
 }
 
-/** Looks first, which changes nothing: if the node that leads the key dies meanwhile, nothing can have been taken. A key of another type has nothing yet. */
+/**
+ * Inspects the key before popping. The inspection changes nothing, so nothing can have been popped if the key's primary
+ * dies during it. A key of another type counts as empty.
+ */
 async function takeIfThere(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
   const { group, needsKeys, take } = waiting;
   try {
@@ -134,8 +146,8 @@ function findingOf(attempt: Promise<Reply>, { kind }: Waiting): Promise<Finding<
 }
 
 /**
- * Whoever may have taken something that has not reached him loses his connection, as he would with a Redis that dies in that moment: workers
- * know what to do then, and some stop for ever after an error.
+ * Interprets a failed attempt. A client whose pop may have succeeded without reaching it is disconnected, as if Redis
+ * had died at that moment. Workers know how to handle that, whereas some stop for good after an error.
  */
 function findingAfter(error: unknown, takes: boolean): Finding<Reply> {
   if (error instanceof DcacheError && error.code !== 'INTERNAL') {
@@ -155,7 +167,10 @@ function isWrongType(reply: Reply): boolean {
   return Buffer.from(reply.bytes).toString('latin1').startsWith(`-${WRONG_TYPE}`);
 }
 
-/** In milliseconds; 0 means for ever. @throws CommandError */
+/**
+ * Parses a timeout into ms. A timeout of 0 means forever.
+ * @throws CommandError if it is invalid.
+ */
 function timeoutIn(bytes: Buffer | undefined): number {
   const text = (bytes ?? '').toString('latin1');
   const seconds = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN;

@@ -1,4 +1,4 @@
-/** The commands that wait for elements of lists and for members of sorted sets. */
+/** Defines the blocking commands for lists and sorted sets. */
 import { arg, type Command, keysBehind, NO_KEYS } from '../exec/command.js';
 import { type BlockingRow, blockingCommand } from './blocking-command.js';
 import type { CommandHandler, HandlerContext } from '../exec/plan.js';
@@ -80,7 +80,7 @@ const LISTS: readonly BlockingRow[] = [
   },
 ];
 
-/** One key in place of those behind their number. */
+/** Replaces `numkeys` and the keys after it with a single key. */
 function withCounted(args: readonly Buffer[], key: Buffer): readonly Buffer[] {
   return [arg(args, 0), Buffer.from('1'), key, ...args.slice(2 + Number(args[1]))];
 }

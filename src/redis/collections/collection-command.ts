@@ -1,4 +1,7 @@
-/** Commands about collections that are decided where their keys are (plan.ts), by themselves as well as in scripts and transactions. */
+/**
+ * Runs collection commands on the node that owns their keys (plan.ts), whether standalone or in scripts and
+ * transactions.
+ */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Ask } from '../../service/ask.js';
@@ -44,12 +47,13 @@ class TooLargeForOneStep extends CommandError {
   }
 }
 
-/** Nothing is done, since others have waited longer for what there is. */
+/** The reply when nothing was popped because other clients have waited longer for the available elements. */
 export const YIELDED: Reply = { type: 'no-array' };
 
 /**
- * In one step. What only reads may be about keys that are apart: then they are read one after the other.
- * @param yields keys from which it takes nothing that others wait for
+ * Runs a command atomically. A read-only command may have keys in different hash slots, which are then read one after
+ * another.
+ * @param yields The keys from which it must not take elements that other clients are waiting for.
  */
 export async function runHandler(
   client: RedisClient,
@@ -118,14 +122,20 @@ export async function runHandler(
   });
 }
 
-/** The reply of a list of one command that watches nothing. @throws CommandError if it was too large */
+/**
+ * Returns the reply of a single-command list that watches no keys.
+ * @throws CommandError if the command was too large.
+ */
 export function replyIn(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
   if (replies === 'tooLarge') throw new TooLargeForOneStep();
   if (replies === 'changed') throw new DcacheError('INTERNAL', 'nothing was watched, and something has changed');
   return { type: 'written', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
 }
 
-/** A removal needs memory for the pages that it rewrites. Where it has smaller steps, a refusal for that counts as too large. */
+/**
+ * Treats an out-of-memory refusal as "too large" if the removal can be split into smaller steps. A removal needs memory
+ * for the pages that it rewrites.
+ */
 export async function unlessFull(asked: Promise<CommandReplies>, hasSteps: () => boolean): Promise<CommandReplies> {
   try {
     return await asked;

@@ -1,6 +1,6 @@
 /**
- * The fields of one collection while a command works on it: each is read once, when it is needed, and what has changed is written at the end. The command
- * runs where its key is at hand (plan.ts), so nobody sees the middle.
+ * Buffers the fields of one collection while a command works on it. Each field is read once, on demand, and changes are
+ * written at the end. The command runs on the node that owns its key (plan.ts), so it is atomic.
  */
 import { assert } from '../../base/assert.js';
 import { bytesEqual, fromLatin1 } from '../../base/bytes.js';
@@ -13,16 +13,16 @@ import type { KeyRequest, OpenCollectionCache } from '../../store/requests.js';
 import { forEachPaced, ITEMS_A_PIECE } from '../exec/pacing.js';
 import type { KeyAnswer } from '../exec/plan.js';
 
-/** A part of a course that comes to a result. */
+/** A part of a command handler that produces a result. */
 export type Steps<Result> = Generator<KeyRequest | undefined, Result, KeyAnswer>;
 
-/** One whose pages are fields. */
+/** A counted B-tree whose pages are stored as fields. */
 export type Order = CountedBTree<KeyRequest | undefined, KeyAnswer>;
 
-/** What an order needs of them. */
+/** The field operations that an `Order` needs. */
 export type Fields = Pick<CollectionDraft, 'get' | 'read' | 'set' | 'delete'>;
 
-/** Those whose names begin like that, known by the rest. */
+/** Returns a view of the fields with this prefix, addressed by the rest of their names. */
 export const fieldsWith = (draft: Fields, prefix: string): Fields => ({
   get: (name) => draft.get(prefix + name),
   read: (names) => draft.read(names.map((name) => prefix + name)),
@@ -30,19 +30,22 @@ export const fieldsWith = (draft: Fields, prefix: string): Fields => ({
   delete: (name) => draft.delete(prefix + name),
 });
 
-/** Names of one letter, such as that of a root, by its code. Nobody writes to them. */
+/** The one-letter names, such as that of a root page, indexed by character code. They must not be modified. */
 const LETTERS = Array.from({ length: 256 }, (_, code) => Uint8Array.of(code));
 
 const bytesOfName = (name: string): Uint8Array =>
   (name.length === 1 ? LETTERS[name.charCodeAt(0)] : undefined) ?? fromLatin1(name);
 
-/** What is set, and what is removed. */
+/** The fields to set and the names to remove. */
 interface Changes {
   readonly fields: Field[];
   readonly names: Uint8Array[];
 }
 
-/** With more at hand, a command could go through much that its script is not charged for. */
+/**
+ * The most fields that a cached collection may hold. With more, a command could do much work that its script is not
+ * charged for.
+ */
 const MOST_SHELVED_FIELDS = 8;
 
 interface Opened {
@@ -51,8 +54,9 @@ interface Opened {
 }
 
 /**
- * A collection as `open` makes it, or as an earlier command on the same copy of the keys has left it: scripts of queues come back to the same few all the
- * time, and reading their roots and ends anew is a third of what a command costs.
+ * Opens a collection with `open`, or reuses the one that an earlier command left on the same copy of the keys. Queue
+ * scripts keep returning to the same few collections, and rereading their roots and ends is a third of a command's
+ * cost.
  */
 export function* openCollection<Made extends Opened>(
   key: Uint8Array,
@@ -72,11 +76,11 @@ export function* openCollection<Made extends Opened>(
 export class CollectionDraft {
   readonly key: Uint8Array;
   readonly of: Collection;
-  /** By name, in Latin-1; undefined: there is no such field. */
+  /** The fields by name in Latin-1. Undefined means that the field does not exist. */
   private readonly fields = new LargeMap<Uint8Array | undefined>();
   private readonly changed = new LargeMap<true>();
   private readonly openCollections: OpenCollectionCache | undefined;
-  /** The shelf's count when this had all of its changes, and no others. */
+  /** The change count of the open-collection cache at the time when this draft reflected exactly its changes. */
   private knownCount: number | undefined;
 
   constructor(key: Uint8Array, of: Collection, openCollections?: OpenCollectionCache) {
@@ -86,7 +90,9 @@ export class CollectionDraft {
     this.knownCount = openCollections?.changeCount;
   }
 
-  /** Whether another command may go on with it. A collection takes its shelf along when it is renamed. */
+  /**
+   * Returns whether another command may reuse this object. A collection's cache entry moves with it when it is renamed.
+   */
   isCurrentFor(key: Uint8Array): boolean {
     const isSame = this.knownCount === this.openCollections?.changeCount && bytesEqual(this.key, key);
     return isSame && this.changed.size === 0 && this.fields.size <= MOST_SHELVED_FIELDS;
@@ -97,7 +103,7 @@ export class CollectionDraft {
     return this.fields.get(name);
   }
 
-  /** Those that are not known yet, with one request. */
+  /** Reads the fields that are not yet known, with one request. */
   *read(names: readonly string[]): Steps<void> {
     const missing = names.filter((name) => !this.fields.has(name));
     if (missing.length > 0) this.take(missing, yield this.questionFor(missing));
@@ -113,7 +119,7 @@ export class CollectionDraft {
     this.changed.set(name, true);
   }
 
-  /** What is new first: a collection without fields ends, and its time to live with it. */
+  /** Writes the changes, additions first, because a collection without fields is deleted and loses its TTL. */
   *save(): Steps<void> {
     const { changed } = this;
     if (changed.size === 0) return;

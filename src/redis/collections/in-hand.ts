@@ -1,4 +1,4 @@
-/** Collections without a store: their fields are at hand, as in a dump, or before they are written. */
+/** Works on collections without a store, whose fields are all in memory, as in a dump or before they are written. */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
@@ -12,7 +12,7 @@ import { List } from './list-commands.js';
 import { memberIn, scoreIn, SortedSet } from './sorted-set.js';
 import { inOrder } from './sorted-set-range-commands.js';
 
-/** Of a set, a list or a sorted set; only that has scores. */
+/** An element of a set, list or sorted set. Only sorted sets have scores. */
 export interface Element {
   readonly bytes: Uint8Array;
   readonly score?: number;
@@ -20,10 +20,13 @@ export interface Element {
 
 type OfElements = 'set' | 'list' | 'zset';
 
-/** By name, in Latin-1. */
+/** The fields by name, in Latin-1. */
 type Fields = LargeMap<Uint8Array>;
 
-/** Of a list, in their order. @param fields as fields.ts has them */
+/**
+ * Returns the elements of a collection, in order for a list.
+ * @param fields The fields in the encoding of fields.ts.
+ */
 export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly Element[]> {
   if (of === 'set') return yield* mapPaced(eachFieldIn(fields), ({ name }) => ({ bytes: name }));
   if (of === 'zset') {
@@ -41,7 +44,10 @@ export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly 
   });
 }
 
-/** Those of a collection that has these elements. Until the last field is there, it seems to be empty. */
+/**
+ * Returns the fields of a new collection with these elements. The collection appears empty until the last field is
+ * written.
+ */
 export function* fieldsOfNew(of: OfElements, elements: readonly Element[]): Paced<readonly Field[]> {
   if (of === 'set') return yield* mapPaced(elements, ({ bytes }) => ({ name: bytes, value: EMPTY_BYTES }));
   return yield* fieldsMadeBy(function* () {
@@ -57,14 +63,17 @@ export function* fieldsOfNew(of: OfElements, elements: readonly Element[]): Pace
   });
 }
 
-/** What carries out steps that read the collection with these fields. @param all as fields.ts has them */
+/**
+ * Returns a function that runs read-only steps against the collection with these fields.
+ * @param all The fields in the encoding of fields.ts.
+ */
 export function* readerOf(all: Uint8Array): Paced<<Result>(work: () => Steps<Result>) => Paced<Result>> {
   const known: Fields = new LargeMap();
   yield* forEachPaced(eachFieldIn(all), ({ name, value }) => known.set(toLatin1(name), value));
   return (work) => run(work, (request) => answerTo(request, known));
 }
 
-/** Those of the collection that `work` begins, and saves once. */
+/** Returns the fields of the collection that `work` creates and saves once. */
 export function* fieldsMadeBy(work: () => Steps<void>): Paced<readonly Field[]> {
   let fields: readonly Field[] = [];
   yield* run(work, (request) => {
@@ -75,7 +84,7 @@ export function* fieldsMadeBy(work: () => Steps<void>): Paced<readonly Field[]> 
   return fields;
 }
 
-/** Pages that are read between two pauses. */
+/** The number of pages read between two pauses. */
 const PAGES_A_PIECE = 50;
 
 function* run<Result>(work: () => Steps<Result>, answer: (request: KeyRequest) => KeyAnswer): Paced<Result> {

@@ -1,4 +1,7 @@
-/** Commands for lists: elements in an order (order/counted-btree.ts), of which a command reads and writes those pages that it is about. */
+/**
+ * Implements the list commands. A list's elements are kept in a counted B-tree (order/counted-btree.ts), of which a
+ * command reads and writes only the pages that it needs.
+ */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
@@ -33,7 +36,7 @@ const NO_ARRAY: Reply = { type: 'no-array' };
 export type End = 'left' | 'right';
 
 export class List {
-  /** For `openCollection` alone. */
+  /** Exposed only for `openCollection`. */
   readonly draft: CollectionDraft;
   readonly order: Order;
 
@@ -65,7 +68,7 @@ export class List {
     yield* this.order.insert(place, element);
   }
 
-  /** So many from an end, that end first. */
+  /** Removes `count` elements from one end and returns them, outermost first. */
   *pop(end: End, count: number): Steps<Uint8Array[]> {
     if (end === 'left') return yield* this.remove(0, count);
     return (yield* this.remove(Math.max(0, this.length - count), this.length)).reverse();
@@ -85,7 +88,10 @@ export class List {
     return yield* this.order.slice(from, to);
   }
 
-  /** Places of an element in the order in which they are found, from an end. @param mostRead elements that are looked at */
+  /**
+   * Returns the indexes of an element in the order found, searching from one end.
+   * @param mostRead The maximum number of elements examined.
+   */
   *find(element: Uint8Array, { from, count, mostRead = Infinity }: Search): Steps<number[]> {
     const found: number[] = [];
     const last = Math.min(this.length, mostRead);
@@ -117,14 +123,14 @@ interface Search {
   readonly mostRead?: number;
 }
 
-/** @throws CommandError for what is no end of a list */
+/** @throws CommandError unless the argument is LEFT or RIGHT. */
 export function endAmong(args: readonly Buffer[], index: number): End {
   const end = word(args, index);
   if (end !== 'left' && end !== 'right') throw syntaxError();
   return end;
 }
 
-/** What a place means, which is counted from the end if it is negative. */
+/** Resolves a list index, where a negative index counts from the end. */
 const placeIn = (length: number, index: number): number => (index < 0 ? length + index : index);
 
 const pushing = (end: End, onlyIfThere = false) =>
@@ -154,7 +160,7 @@ function* at(args: readonly Buffer[]): CommandHandler {
   return (yield* list.slice(place, place + 1))[0] ?? null;
 }
 
-/** First and last of a range as they are given: one behind the last as it is counted here. */
+/** Converts the inclusive start and stop arguments into a half-open range. */
 function rangeIn(length: number, args: readonly Buffer[]): readonly [from: number, to: number] {
   const from = Math.max(0, placeIn(length, integer(arg(args, 1))));
   const to = Math.min(length, placeIn(length, integer(arg(args, 2))) + 1);
@@ -275,7 +281,7 @@ export function* moveElement(from: Uint8Array, to: Uint8Array, ends: readonly [E
   return element;
 }
 
-/** From the first of several lists that has any, with its name; undefined: none has. */
+/** Pops from the first non-empty list, and returns its name with the elements. Returns undefined if all are empty. */
 export function* popFirst(
   keys: readonly Uint8Array[],
   end: End,
@@ -297,7 +303,7 @@ interface Popped {
   readonly elements: readonly Uint8Array[];
 }
 
-/** `numkeys key [key ...] LEFT|RIGHT [COUNT count]` */
+/** Handles the arguments `numkeys key [key ...] LEFT|RIGHT [COUNT count]`. */
 export function* popFromAny(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const numbered = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const [direction, ...options] = args.slice(1 + numbered);

@@ -21,7 +21,7 @@ export interface PopStep {
 /** Runs one pop of `key`. Returns undefined if it is refused without any effect. */
 export type RunPop = (key: Uint8Array, words: readonly Uint8Array[]) => Promise<PopStep | undefined>;
 
-/** A reply that has elements, cut into the parts that are joined. */
+/** A reply that has elements, split into the parts that are joined. */
 interface Popped {
   /** The key name that LMPOP and ZMPOP put in front of the elements. */
   readonly name: Uint8Array | undefined;
@@ -33,7 +33,7 @@ interface Popped {
 
 const LONGEST_HEADER_BYTES = 32;
 
-/** @param first the step that ran the client's own command and was cut short */
+/** @param first The step that ran the client's own command and was cut short. */
 export async function popInSteps(
   command: Command,
   args: readonly Buffer[],

@@ -1,6 +1,7 @@
 /**
- * Gives a key a whole collection, of any size, in one step. One that is more than a request takes grows under another key of the same slot first, and is
- * then renamed. That key has a short time to live, so that nothing stays of it if this node dies; meanwhile `SCAN` finds it.
+ * Atomically replaces a key with a complete collection of any size. A collection too large for one request is first
+ * built under a temporary key in the same hash slot and then renamed. The temporary key has a short TTL, so that
+ * nothing remains if this node dies. Until then it is visible to `SCAN`.
  */
 import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../base/errors.js';
@@ -14,15 +15,18 @@ import { executeAtomically } from '../exec/atomic-commands.js';
 
 export interface WholeCollection {
   readonly of: Collection;
-  /** None: the key ends. */
+  /** The collection's fields. If there are none, the key is deleted. */
   readonly fields: Iterable<Field>;
   readonly lifetime: Lifetime;
 }
 
-/** From the last fields that were added. */
+/** The temporary key's TTL, counted from the last fields added. */
 const WHILE_GROWING: Lifetime = { type: 'ttl', ttlMs: 60_000 };
 
-/** The version that the key has then. Undefined, and nothing is done, if it is not as `unchanged` has it. */
+/**
+ * Writes the collection and returns the key's new version. Returns undefined, without any effect, if a key no longer
+ * matches `unchanged`.
+ */
 export async function putCollection(
   ask: Ask,
   key: Uint8Array,
@@ -84,7 +88,7 @@ function commandFor(key: Uint8Array, lifetime: Lifetime): readonly Uint8Array[] 
     : [Buffer.from('persist'), key];
 }
 
-/** The key as it is behind the requests; undefined if it was not as it had been seen. */
+/** Runs a transaction and returns the key's state after it, or undefined if a watched key had changed. */
 async function transact(
   ask: Ask,
   key: Uint8Array,
@@ -100,7 +104,10 @@ async function transact(
     : undefined;
 }
 
-/** It begins as `key` does, so that it is in its database and its user may write it. Its last bytes bring it to the slot. */
+/**
+ * Returns a temporary key. It has `key` as its prefix, so it is in the same database and the same user may write it.
+ * Its last bytes are chosen to put it in the same hash slot.
+ */
 export function keyBeside(key: Uint8Array): Buffer {
   const slot = slotOf(key);
   // A checksum goes on as if the bytes that follow had it added, and stood alone.

@@ -1,4 +1,7 @@
-/** Fields of a hash or a set at random, each from a bucket at a random place. Which ones is decided once: replicas are told the outcome. */
+/**
+ * Picks random fields of a hash or set, each from a bucket at a random position. The choice is made once, and only its
+ * outcome is replicated.
+ */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
@@ -9,18 +12,20 @@ import { ITEMS_A_PIECE, mapPaced, type Paced } from '../exec/pacing.js';
 import { asked } from '../exec/plan.js';
 import type { Steps } from './collection-draft.js';
 
-/** About what a bucket has: where as much would be read in any case, all is read once. */
+/**
+ * The approximate size of a bucket. If the draws would read as much as the whole collection, it is read once instead.
+ */
 const DRAW_BYTES = 2 * 1024;
-/** Draws for each field after which most buckets must be empty, or somebody has removed what was counted. */
+/** After this many draws per field, either most buckets are empty or the counted fields have been removed. */
 const MOST_DRAWS = 64;
-/** Of a field in a reply, beside its own. */
+/** The overhead of a field in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 16;
 
 const below = (count: number): number => Math.floor(Math.random() * count);
 
 /**
- * As `randomFields` with a positive count, also of a collection that is too large to be read at once. There it scans from a random
- * position: the scan order follows the hash of the names, so a stretch of it is a fair sample.
+ * Works like `randomFields` with a positive count, also for a collection too large to read in one request. In that case
+ * it scans from a random position: the scan order follows the hash of the names, so any stretch of it is a fair sample.
  */
 export function* distinctRandomFields(key: Uint8Array, of: 'hash' | 'set', count: number): Steps<readonly Field[]> {
   const { fieldCount = 0, valueBytes } = yield* asked({ type: 'inspect', key });
@@ -41,7 +46,10 @@ export function* distinctRandomFields(key: Uint8Array, of: 'hash' | 'set', count
   return [...picked.values()];
 }
 
-/** @param count so many, or all if there are fewer, each once. Negative: exactly so many, some perhaps several times */
+/**
+ * @param count The number of distinct fields, or all if there are fewer. A negative count returns exactly that many,
+ *   possibly with repeats.
+ */
 export function* randomFields(key: Uint8Array, of: 'hash' | 'set', count: number): Steps<readonly Field[]> {
   const { found, fieldCount, valueBytes, of: held = 'hash' } = yield* asked({ type: 'inspect', key });
   if (!found) return [];
@@ -61,7 +69,7 @@ export function* randomFields(key: Uint8Array, of: 'hash' | 'set', count: number
   return yield* pickedAmong(yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
 }
 
-/** As `randomFields`, of all that there are, whose order it changes (Fisher and Yates). */
+/** Works like `randomFields` on an array of all fields, which it reorders (Fisher-Yates). */
 export function* pickedAmong(fields: Field[], count: number): Paced<readonly Field[]> {
   const picked: Field[] = [];
   for (let bytes = 0; picked.length < Math.abs(count);) {

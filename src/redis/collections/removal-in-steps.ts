@@ -1,4 +1,7 @@
-/** Commands that remove more of a collection than one turn takes: they come to the same step by step, and others may see the middle. */
+/**
+ * Implements removals that are too large for one event-loop iteration. They reach the same result in several steps, so
+ * they are not atomic.
+ */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
@@ -15,15 +18,18 @@ import { encodeProgram } from '../scripts/program.js';
 import { messagesIn } from '../scripts/published.js';
 import { type HandlerRow, handlerCommand, replyIn, unlessFull } from './collection-command.js';
 
-/** Elements: each may have a page of its own. */
+/** The number of elements per step. Each may be on a page of its own. */
 export const A_STEP = 250;
 
 export interface Removal {
-  /** In Lua: removes some of those that the command would at that moment, and tells how many. `ARGV` are the arguments other than the key. */
+  /**
+   * A Lua script that removes some of the elements that the command would remove at that moment, and returns their
+   * number. `ARGV` holds the arguments other than the key.
+   */
   readonly step: string;
-  /** Whether the words mean the same after each step; always if left out. */
+  /** Returns whether the arguments keep their meaning after each step. If omitted, they always do. */
   readonly isRepeatable?: (args: readonly Buffer[]) => boolean;
-  /** In place of the number of all that were removed. */
+  /** Builds the reply, if it is not the total number of elements removed. */
   readonly reply?: (args: readonly Buffer[], removed: number) => Reply;
 }
 
@@ -67,9 +73,9 @@ async function removeInSteps(
 }
 
 /**
- * A command that removes the elements that it names, such as XACK, and returns their number. If it is too large for one step or for the
- * free memory, each half of the elements is removed by itself.
- * @param fixed the number of arguments before the elements, of which the first is the key
+ * Defines a command that removes the elements that it names, such as XACK, and returns their number. If it is too large
+ * for one step or for the free memory, each half of the elements is removed separately.
+ * @param fixed The number of arguments before the elements, of which the first is the key.
  */
 export function removingNamed(group: CommandGroup, row: HandlerRow, fixed: number): Command {
   const inHalves = async (client: RedisClient, ask: Ask, args: readonly Buffer[]): Promise<Reply> => {

@@ -1,4 +1,4 @@
-/** HSCAN, SSCAN and ZSCAN: the fields of a collection, some at a time. */
+/** Implements HSCAN, SSCAN and ZSCAN, which iterate over a collection's fields a page at a time. */
 import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
@@ -9,7 +9,7 @@ import { ask, type Plan } from '../exec/plan.js';
 
 const DEFAULT_COUNT = 10;
 
-/** @param itemsOf what is told of a field, its name first; nothing of one that is no business of the client */
+/** @param itemsOf Returns the reply items for a field, name first, or none for an internal field. */
 export function scanFields(
   args: readonly Buffer[],
   of: Collection,

@@ -1,6 +1,7 @@
 /**
- * A command that cannot run where its keys are, since they are apart or it is about too much of them: this node asks for one key after the other, and others
- * may change something in between. Each collection is seen as it is at one moment, and one that is stored as the result comes in one step.
+ * Runs a command that cannot execute where its keys are, because they are in different hash slots or it touches too
+ * much data. This node requests the keys one after another, so the command is not atomic. Each collection is read at a
+ * single point in time, and a stored result is written atomically.
  */
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
@@ -18,13 +19,18 @@ import { type CommandHandler, type HandlerContext, type KeyAnswer, NOTHING } fro
 import type { Protocol, Reply } from '../resp/replies.js';
 import { putCollection } from './put-collection.js';
 
-/** Values of some fields of one collection, as hash-answers.ts has them. */
+/** Returns the values of some fields of one collection, in the encoding of hash-answers.ts. */
 type FieldSource = (names: readonly Uint8Array[]) => Promise<Uint8Array | null> | Uint8Array;
 
-/** The context of a course that runs here, which is not atomic, needs no delivery limit and changes no stream. */
+/**
+ * The context of a handler that runs here. Such a handler is not atomic, needs no delivery limit and changes no stream.
+ */
 export const SCATTER_GATHER_CONTEXT: HandlerContext = { quota: { grant: (wanted) => wanted }, indexesGroups: false };
 
-/** @param ask when its turn has come. @param handler writes nothing, or deletes a key and then gives it all of its fields at once */
+/**
+ * @param ask Sends requests, once it is this command's turn to run.
+ * @param handler Must either write nothing, or delete a key and then set all of its fields in one request.
+ */
 export async function scatterGather(ask: Ask, handler: CommandHandler, protocol: Protocol): Promise<Reply> {
   const sources = new Map<string, FieldSource>();
   let deletion: KeyRequest | undefined;
@@ -66,7 +72,10 @@ export async function scatterGather(ask: Ask, handler: CommandHandler, protocol:
   return pace.through(writtenInPieces(next.value, protocol));
 }
 
-/** The pages of an order belong together: all are read at once where an answer holds them. */
+/**
+ * Returns a source for a collection's fields. The pages of a B-tree must be consistent with each other, so all are read
+ * together if they fit in one reply.
+ */
 async function sourceOf(ask: Ask, key: Uint8Array, of: Collection, pace: Pace): Promise<FieldSource> {
   const found = await ask({ type: 'inspect', key });
   if (found.type === 'inspect' && found.valueBytes > LIMITS.maxValueBytes) {

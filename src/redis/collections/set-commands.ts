@@ -1,4 +1,4 @@
-/** Commands for sets: hashes whose fields have no values. */
+/** Implements the set commands. A set is stored as a hash whose fields have no values. */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import type { KvAnswer } from '../../service/ask.js';
@@ -118,7 +118,7 @@ function* move(args: readonly Buffer[]): CommandHandler {
   return 1;
 }
 
-/** Members in Latin-1. */
+/** Combines sets whose members are Latin-1 strings. */
 type Combine = (sets: readonly LargeMap<true>[]) => Paced<Iterable<string>>;
 
 const union: Combine = function* (sets) {

@@ -1,6 +1,7 @@
 /**
- * SORT: the elements of a list, a set or a sorted set in an order. By itself it may weigh them by keys anywhere, and get those; they are read one after the
- * other then. In scripts and transactions these keys have to be declared as any others.
+ * Implements SORT for lists, sets and sorted sets. As a standalone command its BY and GET patterns may refer to keys in
+ * any slot, which are then read one after another. In scripts and transactions those keys must be declared like any
+ * others.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { databaseOf, keyIn } from '../../store/databases.js';
@@ -39,10 +40,10 @@ interface Options {
 
 const STAR = '*'.charCodeAt(0);
 const ARROW = '->';
-/** In place of a pattern: the element itself. */
+/** The pattern that stands for the element itself. */
 const ITSELF = '#';
 
-/** @param args behind the key */
+/** @param args The arguments after the key. */
 function optionsIn(args: readonly Buffer[]): Options {
   let options: Options = { gets: [], isDescending: false, isAlpha: false, from: 0, count: Infinity };
   for (let i = 0; i < args.length; i++) {
@@ -60,7 +61,7 @@ function optionsIn(args: readonly Buffer[]): Options {
   return options;
 }
 
-/** In the order that they have. A set has none, and is given that of its bytes, as scripts and STORE get it from Redis. */
+/** Returns the elements in their stored order. A set is sorted by bytes, as Redis does for scripts and STORE. */
 function* elementsOf(key: Uint8Array): Steps<readonly Uint8Array[]> {
   const { found, of } = yield* asked({ type: 'inspect', key });
   if (!found) return [];
@@ -74,7 +75,10 @@ function* elementsOf(key: Uint8Array): Steps<readonly Uint8Array[]> {
   return yield* mapPaced(yield* set.slice(0, set.count), ({ member }) => member);
 }
 
-/** What the key has whose name is the pattern with the element in place of its star; behind an arrow is a field of a hash. */
+/**
+ * Reads the key whose name is the pattern with its star replaced by the element. Text after an arrow names a hash
+ * field.
+ */
 function* lookedUp(source: Uint8Array, pattern: Buffer, element: Uint8Array): Steps<Uint8Array | null> {
   if (pattern.toString('latin1') === ITSELF) return element;
   const star = pattern.indexOf(STAR);
@@ -152,7 +156,7 @@ function readsOthers(args: readonly Buffer[]): boolean {
   return [...(by ? [by] : []), ...gets].some((pattern) => pattern.includes(STAR));
 }
 
-/** Behind STORE, of which the last counts. */
+/** Returns the position of the key after STORE. If STORE is repeated, the last one counts. */
 function targetKeyIndex(args: readonly Buffer[]): Command['keys'] {
   let place = 0;
   for (let i = 1; i < args.length - 1; i++) {

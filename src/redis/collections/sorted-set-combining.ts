@@ -1,4 +1,7 @@
-/** Commands that make one sorted set of several. Sets take part as well: each of their members has the score 1. */
+/**
+ * Implements the commands that combine several sorted sets into one. Plain sets may be inputs too, with a score of 1
+ * for each member.
+ */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import {
@@ -27,12 +30,12 @@ import { inOrder, membersReply, store } from './sorted-set-range-commands.js';
 const READ: readonly CommandFlag[] = ['readonly', 'movablekeys'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'movablekeys'];
 
-/** By members, in Latin-1. Infinity times 0 is NaN. */
+/** Scores by member, in Latin-1. Infinity times 0 is NaN. */
 type Scores = LargeMap<number>;
 type Aggregate = (one: number, other: number) => number;
 type Combine = (sources: readonly Scores[], aggregate: Aggregate) => Paced<Scores>;
 
-/** What infinity less infinity comes to, and infinity times 0. */
+/** Maps NaN, the result of infinity minus infinity or infinity times 0, to 0. */
 const orZero = (score: number): number => (Number.isNaN(score) ? 0 : score);
 
 const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
@@ -41,7 +44,7 @@ const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
   ['max', (one, other) => (other > one ? other : one)],
 ]);
 
-/** Sums of doubles depend on their order: Redis begins with the smallest. */
+/** Sorts the sources by size. A sum of doubles depends on its order, and Redis starts with the smallest set. */
 const smallestFirst = (sources: readonly Scores[]): readonly Scores[] => [...sources].sort((a, b) => a.size - b.size);
 
 const union: Combine = function* (sources, aggregate) {
@@ -89,14 +92,14 @@ interface Question {
   readonly withScores: boolean;
 }
 
-/** What may follow the keys. */
+/** Describes a command, including which options may follow its keys. */
 interface Form {
   readonly name: string;
   readonly combine: Combine;
   readonly hasWeights: boolean;
 }
 
-/** @param args from the number of keys on */
+/** @param args The arguments from `numkeys` on. */
 function questionIn(args: readonly Buffer[], { name, hasWeights }: Form, stores: boolean): Question {
   const count = integer(arg(args, 0));
   if (count < 1) throw new CommandError(`ERR at least 1 input key is needed for '${name}' command`);
@@ -169,7 +172,7 @@ function* intersectionCount(args: readonly Buffer[]): CommandHandler {
 const OPTIONS = '[WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX]';
 const KEYS = 'numkeys key [key ...]';
 
-/** One that tells the members, and one that stores them. */
+/** Defines two commands: one that returns the members and one that stores them. */
 function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] {
   const options = form.hasWeights ? ` ${OPTIONS}` : '';
   return [

@@ -1,4 +1,4 @@
-/** Commands for single members of sorted sets, and for those at their ends. */
+/** Implements the sorted-set commands for single members and for the members at either end. */
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { nameOf } from '../../store/databases.js';
 import { LIMITS } from '../../base/limits.js';
@@ -32,7 +32,7 @@ const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 export const scoreReply = (value: number | undefined): Reply =>
   value === undefined ? null : { type: 'double', value };
 
-/** With their scores, as pairs where the client knows these. */
+/** Pairs a member with its score, for replies that use pairs if the client supports them. */
 export const scoredPair = ({ member, score }: ScoredMember): readonly [Reply, Reply] => [member, scoreReply(score)];
 
 export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
@@ -40,7 +40,7 @@ export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
   entries: members.map(scoredPair),
 });
 
-/** A course about one sorted set. What is wrong with the words is told before it is looked at. */
+/** Builds a handler for one sorted set. Invalid arguments are reported before the key is read. */
 export const onSortedSet = (
   workOf: (args: readonly Buffer[], context: HandlerContext) => (set: SortedSet) => Steps<Reply>,
 ) =>
@@ -154,7 +154,7 @@ const rank = (isReversed: boolean) => (args: readonly Buffer[]) => {
 
 export type ScoreEnd = 'min' | 'max';
 
-/** The nearest to the end first. */
+/** Removes `count` members from one end and returns them, outermost first. */
 function* take(set: SortedSet, end: ScoreEnd, count: number): Steps<ScoredMember[]> {
   if (end === 'min') return yield* set.remove(0, count);
   return (yield* set.remove(Math.max(0, set.count - count), set.count)).reverse();
@@ -173,7 +173,7 @@ const pop =
     };
   };
 
-/** From the first that has any; undefined: none has. */
+/** Pops from the first non-empty sorted set. Returns undefined if all are empty. */
 export function* popFirstScored(
   keys: readonly Uint8Array[],
   end: ScoreEnd,
@@ -195,7 +195,7 @@ interface Popped {
   readonly taken: readonly ScoredMember[];
 }
 
-/** `numkeys key [key ...] MIN|MAX [COUNT count]` */
+/** Handles the arguments `numkeys key [key ...] MIN|MAX [COUNT count]`. */
 export function* popFromAnySortedSet(args: readonly Buffer[], context: HandlerContext): CommandHandler {
   const places = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const options = args.slice(1 + places);
@@ -222,7 +222,7 @@ function random(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
 
 const anyPlace = (count: number): number => Math.floor(Math.random() * count);
 
-/** So many different ones, by Floyd's algorithm. */
+/** Picks `count` distinct ranks with Floyd's algorithm. */
 function places(of: number, count: number): Iterable<number> {
   const chosen = new Set<number>();
   for (let last = Math.max(0, of - count); last < of; last++) {
@@ -238,7 +238,7 @@ function* membersAt(set: SortedSet, chosen: Iterable<number>): Steps<ScoredMembe
   return members;
 }
 
-/** Of a member in a reply, beside its own. */
+/** The overhead of a member in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 32;
 
 function* withRepeats(set: SortedSet, count: number): Steps<ScoredMember[]> {

@@ -1,4 +1,4 @@
-/** Commands for the members of a sorted set from one place, score or name to another. */
+/** Implements the sorted-set commands for ranges by rank, score or lexicographic order. */
 import { removingRange } from './sorted-set-removal.js';
 import { ALWAYS } from '../../store/requests.js';
 import { arg, type Command, type CommandFlag } from '../exec/command.js';
@@ -30,7 +30,10 @@ const count = (kind: RangeKind) =>
     };
   });
 
-/** In place of whatever the key holds. @param members in their order */
+/**
+ * Replaces whatever the key holds with a sorted set.
+ * @param members The members in sorted order.
+ */
 export function* store(key: Buffer, members: readonly ScoredMember[]): CommandHandler {
   yield* asked({ type: 'delete', key, condition: ALWAYS });
   const set = yield* SortedSet.open(key);
@@ -45,13 +48,13 @@ function* storeRange([target, ...args]: readonly Buffer[]): CommandHandler {
   return yield* store(arg([target ?? Buffer.alloc(0)], 0), yield* sortPaced(members, inOrder));
 }
 
-/** Of any number. */
+/** Builds the reply for any number of members. */
 export function* membersReply(members: readonly ScoredMember[], withScores: boolean): Paced<Reply> {
   if (!withScores) return yield* mapPaced(members, ({ member }) => member);
   return { type: 'pairs', entries: yield* mapPaced(members, scoredPair) };
 }
 
-/** By their scores, and then their bytes. */
+/** Compares members by score, then by their bytes. */
 export function inOrder(a: ScoredMember, b: ScoredMember): number {
   return a.score === b.score ? Buffer.compare(a.member, b.member) : a.score - b.score;
 }

@@ -1,18 +1,23 @@
-/** Which members of a sorted set a command is about: by their places, their scores, or, where these are equal, their bytes. */
+/**
+ * Resolves which members of a sorted set a command refers to: by rank, by score or, for equal scores, by their bytes.
+ */
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
 import { parseDouble } from '../resp/doubles.js';
 import type { Steps } from './collection-draft.js';
 import type { ScoredMember, SortedSet } from './sorted-set.js';
 
-/** From a place to another, which is excluded. Nothing is there if it is not behind the first. */
+/** A half-open range of ranks. It is empty unless `to` is greater than `from`. */
 export type RankRange = readonly [from: number, to: number];
 export type Range = (set: SortedSet) => Steps<RankRange>;
 export type RangeKind = 'rank' | 'score' | 'lex';
 
 const ZERO = Uint8Array.of(0);
 
-/** Both ends included; negative ones count from the end. @param isReversed the highest score is first */
+/**
+ * Parses an inclusive rank range, in which negative ranks count from the end.
+ * @param isReversed Whether the highest score comes first.
+ */
 function byRank(first: Buffer, last: Buffer, isReversed: boolean): Range {
   const [start, end] = [integer(first), integer(last)];
   // eslint-disable-next-line require-yield -- the number of members is known
@@ -45,7 +50,7 @@ function byScore(least: Buffer, most: Buffer): Range {
   };
 }
 
-/** Before or behind all members, or one of them. */
+/** Parses a lexicographic bound: before all members, after all members, or a specific member. */
 function lexBound(bytes: Buffer): '-' | '+' | Bound<Buffer> {
   const text = bytes.toString('latin1');
   if (text === '-' || text === '+') return text;
@@ -67,7 +72,10 @@ function byLex(least: Buffer, most: Buffer): Range {
   };
 }
 
-/** How many come before a member by their bytes. Where scores differ, these have to be in the same order: else Redis finds something, too. */
+/**
+ * Returns the number of members that sort before `member` by their bytes. If scores differ, they must be in the same
+ * order as the bytes; otherwise the result is unspecified, as in Redis.
+ */
 function* placeOfMember(set: SortedSet, member: Uint8Array): Steps<number> {
   const [first] = yield* set.slice(0, 1);
   const [last] = yield* set.slice(set.count - 1, set.count);
@@ -83,7 +91,7 @@ function* placeOfMember(set: SortedSet, member: Uint8Array): Steps<number> {
   return low;
 }
 
-/** @param isReversed places count from the highest score */
+/** @param isReversed Whether ranks count from the highest score. */
 export function rangeOf(kind: RangeKind, min: Buffer, max: Buffer, isReversed = false): Range {
   if (kind === 'rank') return byRank(min, max, isReversed);
   return kind === 'score' ? byScore(min, max) : byLex(min, max);
@@ -96,15 +104,15 @@ export interface RangeQuery {
   readonly find: (set: SortedSet) => Steps<ScoredMember[]>;
 }
 
-/** What the name of a command says already. */
+/** The options that a command's name already implies. */
 export interface RangeForm {
   readonly kind?: RangeKind;
   readonly isReversed?: boolean;
-  /** The result is stored. */
+  /** Whether the result is stored. */
   readonly stores?: boolean;
 }
 
-/** @param args where the range begins */
+/** @param args The arguments, starting at the range. */
 export function rangeQuery(args: readonly Buffer[], form: RangeForm): RangeQuery {
   let { kind, isReversed } = form;
   let withScores = false;

@@ -1,4 +1,4 @@
-/** Removes ranges of sorted sets, however many members they have: more than a step takes, step by step. */
+/** Removes sorted-set ranges of any size. A range too large for one step is removed in several. */
 import { DcacheError } from '../../base/errors.js';
 import { ALWAYS } from '../../store/requests.js';
 import { arg, type Command, integer } from '../exec/command.js';
@@ -11,9 +11,9 @@ import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 import { onSortedSet } from './sorted-set-commands.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
-/** They take a node a few tenths of a second. */
+/** The most members removed atomically. This many take a node a few tenths of a second. */
 const MOST_AT_ONCE = 10_000;
-/** Each has a field in a bucket of its own, where the elements of a list share a page. */
+/** The cost of a member in items. Each member has a field in its own bucket, whereas list elements share a page. */
 const ITEMS_A_MEMBER = 25;
 
 const removeAtOnce = (kind: RangeKind) =>
@@ -50,7 +50,7 @@ const REMOVALS: Readonly<Record<RangeKind, Removal>> = {
   },
 };
 
-/** @param row without what it does */
+/** @param row The command's definition without its handler. */
 export function removingRange(row: Omit<HandlerRow, 'handler'>, kind: RangeKind): Command {
   return removingCommand('zset', { ...row, handler: removeAtOnce(kind) }, REMOVALS[kind]);
 }

@@ -1,10 +1,11 @@
 /**
- * A sorted set: its members in the order of their scores, and of their bytes where these are equal, and beside it a field with the score of each.
+ * Stores a sorted set as its members ordered by score, and by their bytes for equal scores, plus one field with the
+ * score of each member.
  *
- *   element := score(8 bytes) member          of the order (order/counted-btree.ts)
+ *   element := score(8 bytes) member          in the B-tree (order/counted-btree.ts)
  *   'm' member := score(8 bytes)              fields
  *
- * The bytes of scores compare as the numbers do: a double without its sign does, as an integer.
+ * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
  */
 import { concatBytes, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
@@ -21,21 +22,21 @@ const MEMBER = 'm';
 const BYTES = new Uint8Array(SCORE_BYTES);
 const BITS = new DataView(BYTES.buffer);
 
-/** There is one zero. */
+/** Encodes a score. Negative zero is encoded as zero. */
 export function scoreBytes(score: number): Uint8Array<ArrayBuffer> {
   BITS.setFloat64(0, score === 0 ? 0 : score);
   turnOver(BITS.getInt32(0) < 0);
   return BYTES.slice();
 }
 
-/** @param bytes which begin with a score */
+/** @param bytes Bytes that begin with an encoded score. */
 export function scoreIn(bytes: Uint8Array): number {
   for (let i = 0; i < SCORE_BYTES; i++) BYTES[i] = bytes[i] ?? 0;
   turnOver(BITS.getInt32(0) >= 0);
   return BITS.getFloat64(0);
 }
 
-/** Of a negative number all bits, else the first. */
+/** Flips all bits of a negative number, and otherwise only the sign bit. */
 function turnOver(isNegative: boolean): void {
   BITS.setInt32(0, BITS.getInt32(0) ^ (isNegative ? -1 : 1 << 31));
   if (isNegative) BITS.setInt32(4, ~BITS.getInt32(4));
@@ -47,17 +48,17 @@ const scoredIn = (element: Uint8Array): ScoredMember => ({
   score: scoreIn(element),
 });
 
-/** The field that has the score of a member. */
+/** Returns the name of the field that holds a member's score. */
 export const fieldOf = (member: Uint8Array): Uint8Array => fromLatin1(MEMBER + toLatin1(member));
 
-/** The member whose score a field has. A view. Undefined: it is a field of the order. */
+/** Returns a view of the member whose score a field holds, or undefined if the field belongs to the B-tree. */
 export function memberIn(field: Uint8Array): Uint8Array | undefined {
   return field[0] === MEMBER.charCodeAt(0) ? field.subarray(1) : undefined;
 }
 
 export class SortedSet {
   readonly key: Uint8Array;
-  /** For `openCollection` alone. */
+  /** Exposed only for `openCollection`. */
   readonly draft: CollectionDraft;
   readonly order: Order;
 
@@ -79,7 +80,7 @@ export class SortedSet {
     return this.order.count;
   }
 
-  /** In the order of the members; undefined for those that are not there. */
+  /** Returns the scores in the order of `members`, with undefined for missing members. */
   *scoresOf(members: readonly Uint8Array[]): Steps<(number | undefined)[]> {
     const names = members.map((member) => MEMBER + toLatin1(member));
     yield* this.draft.read(names);
@@ -91,7 +92,7 @@ export class SortedSet {
     return scores;
   }
 
-  /** @param old what it has now */
+  /** @param old The member's current score. */
   *put({ member, score }: ScoredMember, old: number | undefined): Steps<void> {
     if (old !== undefined) yield* this.removeOne({ member, score: old });
     const element = elementOf({ member, score });
@@ -99,7 +100,10 @@ export class SortedSet {
     this.draft.set(MEMBER + toLatin1(member), scoreBytes(score));
   }
 
-  /** Of a set that is made anew. @param members in their order */
+  /**
+   * Fills a newly created set.
+   * @param members The members in sorted order.
+   */
   *fill(members: readonly ScoredMember[]): Steps<void> {
     for (const scored of members) {
       yield* this.order.insert(this.count, elementOf(scored));
@@ -113,7 +117,7 @@ export class SortedSet {
     yield* this.remove(place, place + 1);
   }
 
-  /** Returns those that were at the places from `from` to `to`, which is excluded. */
+  /** Removes and returns the members from rank `from` up to but excluding `to`. */
   *remove(from: number, to: number): Steps<ScoredMember[]> {
     const removed = (yield* this.order.remove(from, to)).map(scoredIn);
     for (const { member } of removed) this.draft.delete(MEMBER + toLatin1(member));
@@ -129,7 +133,7 @@ export class SortedSet {
     return this.order.rankOf(elementOf(scored));
   }
 
-  /** How many have a lower score, or, with `andThis`, that score as well. */
+  /** Returns the number of members with a lower score or, with `andThis`, a lower or equal score. */
   placeOfScore(score: number, andThis: boolean): Steps<number> {
     const bytes = scoreBytes(score);
     // All that have it are before the next number.

@@ -1,4 +1,4 @@
-/** Commands for the entries of streams. */
+/** Implements the commands for stream entries. */
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../exec/command.js';
 import { announce, mapPaced } from '../exec/pacing.js';
@@ -15,31 +15,31 @@ import { idOf, idText, invalidId, MAX_HALF, MAX_ID, msOf, readId, readRange } fr
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 
-/** Entries that are trimmed at a time with `~`, as in Redis. */
+/** The default number of entries trimmed at a time with `~`, as in Redis. */
 const USUAL_LIMIT = 10_000;
-/** And at least, so that the first page is not written with every new entry. */
+/** The minimum number trimmed at a time with `~`, so that the first page is not rewritten for every new entry. */
 const TRIMMED_TOGETHER = 100;
 
 export const entryReply = ({ id, content }: Entry): Reply => [idText(id), content];
 
 interface Trim {
-  /** How many may stay, or from which name on. */
+  /** The number of entries to keep, or the lowest ID to keep. */
   readonly most?: number | undefined;
   readonly from?: bigint | undefined;
-  /** So many are removed at most. */
+  /** The maximum number of entries to remove. */
   readonly limit: number;
-  /** `~`: a few more may stay. */
+  /** Set by `~`, which allows a few extra entries to remain. */
   readonly isAbout?: boolean;
 }
 
 interface AddOptions {
   readonly trim: Trim | undefined;
   readonly onlyIfThere: boolean;
-  /** Where the name of the entry is; behind the last word if there is none. */
+  /** The argument index of the entry ID, or past the last argument if there is none. */
   readonly end: number;
 }
 
-/** What stands between the key and the name of a new entry, or the end. */
+/** Parses the options between the key and the new entry's ID, or the end of the arguments. */
 function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
   let trim: Trim | undefined;
   let limit: number | undefined;
@@ -274,7 +274,7 @@ const COURSES: readonly HandlerRow[] = [
   },
 ];
 
-/** With `~` only whole ones go. */
+/** The number of entries trimmed per step. With `~` only whole batches are removed. */
 const TRIMMED_A_STEP = Math.ceil(A_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
 
 export const STREAM_COMMANDS: readonly Command[] = [

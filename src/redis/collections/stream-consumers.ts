@@ -1,13 +1,13 @@
 /**
- * The consumers of one group of a stream. From cluster version 7 on each has a field of its own, so a command reads and writes only the
- * consumers that it concerns. Fields of the group with number N:
+ * Stores the consumers of one consumer group of a stream. From cluster version 7 on each has a field of its own, so a
+ * command reads and writes only the consumers that it concerns. The group with number N has these fields:
  *
  *   'n' N ':' name := consumer
- *   'u' N ':' ...      a sorted order (order/counted-btree.ts) of number(6 bytes) name, which lists the consumers and finds one by its number
+ *   'u' N ':' ...      a sorted B-tree (order/counted-btree.ts) of number(6 bytes) name, which lists the consumers and finds one by its number
  *   consumer := number(varint) length(varint) name seen ms(varint) active ms(varint) pending(varint)
  *
- * Earlier versions keep all consumers inline, in the state field of the group. Both forms are read, also side by side, and each command
- * that names a consumer moves a bounded number of inline ones to their own fields.
+ * Earlier versions keep all consumers inline, in the state field of the group. Both forms are read, also side by side,
+ * and each command that names a consumer moves a bounded number of inline ones to their own fields.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -19,17 +19,17 @@ import { type Fields, fieldsWith, type Order, type Steps } from './collection-dr
 export interface Consumer {
   readonly number: number;
   readonly name: Uint8Array;
-  /** The times of its last attempt to read and of its last delivery; 0 means never. */
+  /** The times of the consumer's last read attempt and of its last delivery; 0 means never. */
   seenMs: number;
   activeMs: number;
   pending: number;
 }
 
 export const CONSUMER_KEY_BYTES = 6;
-/** One command moves so many inline consumers, and reads so many records with one request. */
+/** The number of inline consumers that one command moves, and the number of records read per request. */
 const BATCH = 128;
 
-/** The number of a consumer as bytes that sort in numeric order. */
+/** Encodes a consumer's number as bytes that sort in numeric order. */
 export function consumerKey(number: number): Uint8Array {
   const key = Buffer.alloc(CONSUMER_KEY_BYTES);
   key.writeUIntBE(number, 0, CONSUMER_KEY_BYTES);
@@ -58,7 +58,7 @@ export class Consumers {
     this.writesRecords = writesRecords;
   }
 
-  /** @param writesRecords whether the cluster version allows the form with a field for each consumer */
+  /** @param writesRecords Whether the cluster version allows the form with a field for each consumer. */
   static *open(draft: Fields, group: number, writesRecords: boolean): Steps<Consumers> {
     const options = { isSorted: true, keyBytes: CONSUMER_KEY_BYTES };
     const directory = yield* CountedBTree.open(fieldsWith(draft, `u${group}:`), options);
@@ -89,7 +89,7 @@ export class Consumers {
     return consumer;
   }
 
-  /** The owner of a pending entry. */
+  /** Returns the consumer with this number, which owns a pending entry. */
   *withNumber(number: number): Steps<Consumer> {
     const known = this.byNumber.get(number);
     if (known !== undefined) return known;
@@ -100,7 +100,7 @@ export class Consumers {
     return consumer;
   }
 
-  /** All of them, sorted by name. */
+  /** Returns all consumers, sorted by name. */
   *all(): Steps<Consumer[]> {
     for (let place = 0; place < this.directory.count; place += BATCH) {
       const elements = yield* this.directory.slice(place, place + BATCH);
@@ -136,7 +136,9 @@ export class Consumers {
     while (reader.remaining > 0) this.inline.add(this.remember(decodeConsumer(reader)));
   }
 
-  /** Writes the changed records to the draft, and the end of the group's state field to `state`. */
+  /**
+   * Writes the changed records to the collection's buffered fields, and the end of the group's state field to `state`.
+   */
   save(state: ByteWriter): void {
     state.varint(this.nextNumber);
     for (const consumer of this.inline) encodeConsumer(state, consumer);

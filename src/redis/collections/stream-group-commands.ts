@@ -1,4 +1,4 @@
-/** Commands for groups of consumers, but for what they read (stream-read.ts). */
+/** Implements the consumer-group commands, except for reading (stream-read.ts). */
 import { LIMITS } from '../../base/limits.js';
 import { nameOf } from '../../store/databases.js';
 import {
@@ -24,9 +24,9 @@ import { entriesUpTo } from './stream-read.js';
 
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
 const NO_ARRAY: Reply = { type: 'no-array' };
-/** XAUTOCLAIM looks at so many times the entries that it is asked for. */
+/** XAUTOCLAIM examines this many times the requested number of entries. */
 const LOOKED_AT = 10;
-/** Beyond it Redis takes a count for a wrong one. */
+/** Redis rejects larger counts as invalid. */
 const MOST_CLAIMED = 2 ** 55;
 
 interface Opened {
@@ -34,7 +34,7 @@ interface Opened {
   readonly group: Group;
 }
 
-/** @throws CommandError NOGROUP */
+/** @throws CommandError with NOGROUP if the key or the group does not exist. */
 function* openGroup(key: Buffer, name: Buffer, context: HandlerContext): Steps<Opened> {
   const stream = yield* Stream.open(key, context);
   const group = yield* stream.group(name);
@@ -96,7 +96,7 @@ interface ClaimOptions {
   readonly lastId: bigint;
 }
 
-/** @param args behind the least time */
+/** @param args The arguments after min-idle-time. */
 function claimOptionsIn(args: readonly Buffer[], nowMs: number): ClaimOptions {
   const isOption = (text: Buffer): boolean => !/^\d/.test(text.toString('latin1'));
   const first = args.findIndex(isOption);
@@ -259,7 +259,7 @@ function* manage(args: readonly Buffer[], context: HandlerContext): CommandHandl
 
 const NO_STREAM =
   'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.';
-/** Words of each, its own included, without options. */
+/** The number of arguments of each subcommand, including its name and excluding options. */
 const ARITY: ReadonlyMap<string, number> = new Map([
   ['create', 4],
   ['setid', 4],
@@ -286,7 +286,7 @@ function* change(
   return known === undefined ? 1 : 0;
 }
 
-/** How many entries a group has before it; null: nobody knows. */
+/** Returns the number of entries that a group has yet to read, or null if that cannot be determined. */
 export function* lagOf(stream: Stream, group: Group): Steps<number | null> {
   const { added, deletedId } = stream;
   if (stream.length === 0) return 0;

@@ -1,15 +1,17 @@
 /**
- * A consumer group of a stream: each entry goes to one consumer, and is pending until it is acknowledged. Fields of the group with number N:
+ * Stores a consumer group of a stream. Each entry goes to one consumer, and is pending until it is acknowledged. The
+ * group with number N has these fields:
  *
  *   'c' N := last ID(16) entries read + 1(varint; 0: unknown) next consumer number(varint) inline consumer*     (stream-consumers.ts)
- *   'o' N ':' ...      the pending entries, a sorted order (order/counted-btree.ts) of ID(16) [delivery]
- *   'x' N ':' ...      their index by consumer, a sorted order of consumer number(6) ID(16)
+ *   'o' N ':' ...      the pending entries, a sorted B-tree (order/counted-btree.ts) of ID(16) [delivery]
+ *   'x' N ':' ...      their index by consumer, a sorted B-tree of consumer number(6) ID(16)
  *   'i' N ':' ID := delivery
  *   delivery := consumer number(varint) delivered ms(varint) deliveries(varint)
  *
- * From cluster version 7 on a pending entry carries its delivery and is in the index. One that was written earlier is a bare ID, has its
- * delivery in an 'i' field and is not in the index. Both forms can be in one group: an old entry takes the new form when it is delivered
- * again, and until its last old entry is gone, the entries of a consumer are found by a scan of the group.
+ * From cluster version 7 on a pending entry carries its delivery and is in the index. One that was written earlier is a
+ * bare ID, has its delivery in an 'i' field and is not in the index. Both forms can be in one group: an old entry takes
+ * the new form when it is delivered again, and until its last old entry is gone, the entries of a consumer are found by
+ * a scan of the group.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -34,12 +36,12 @@ export interface Pending {
 }
 
 export interface PendingQuery {
-  /** Both bounds are included. */
+  /** Both bounds are inclusive. */
   readonly from?: bigint;
   readonly to?: bigint;
   readonly count?: number;
   readonly consumer?: Consumer | undefined;
-  /** Entries that were delivered later are left out. */
+  /** Entries delivered after this time are excluded. */
   readonly deliveredByMs?: number;
 }
 
@@ -54,13 +56,13 @@ interface GroupDeps {
 }
 
 const ID_BYTES = 16;
-/** Pending entries that are read at a time, and changed between two pauses. */
+/** The number of pending entries read at a time, and changed between two pauses. */
 const STRETCH = 256;
 
 export class Group {
   /** The ID of the last entry that was delivered. */
   lastId = 0n;
-  /** Undefined if it is unknown. */
+  /** The number of entries that the group has read, or undefined if it is unknown. */
   entriesRead: number | undefined;
   readonly consumers: Consumers;
   private readonly deps: GroupDeps;
@@ -92,7 +94,7 @@ export class Group {
     return element && (yield* this.pendingIn(element));
   }
 
-  /** Makes an entry pending for a consumer, also one that is pending for another. */
+  /** Makes an entry pending for a consumer, even if it is pending for another. */
   *deliver({ id, consumer, deliveredMs, deliveries }: Pending): Steps<void> {
     const { draft, pending, index, writesIndex } = this.deps;
     const { place, element } = yield* this.locate(id);
@@ -119,7 +121,7 @@ export class Group {
     return true;
   }
 
-  /** The IDs of the first and the last pending entry, of which there must be one. */
+  /** Returns the IDs of the first and the last pending entry. At least one entry must be pending. */
   *pendingBounds(): Steps<[first: bigint, last: bigint]> {
     const { pending } = this.deps;
     const [first = EMPTY_BYTES] = yield* pending.slice(0, 1);
@@ -127,7 +129,7 @@ export class Group {
     return [idIn(first), idIn(last)];
   }
 
-  /** The consumers that have pending entries, sorted by name. */
+  /** Returns the consumers that have pending entries, sorted by name. */
   *busyConsumers(): Steps<Consumer[]> {
     const { pending, index } = this.deps;
     if (index.count < pending.count) return (yield* this.consumers.all()).filter((each) => each.pending > 0);
@@ -141,7 +143,7 @@ export class Group {
     return busy.sort(byName);
   }
 
-  /** The pending entries that match, in the order of their IDs. */
+  /** Returns the matching pending entries in ID order. */
   *findPending({
     from = 0n,
     to = MAX_ID,
@@ -202,7 +204,7 @@ export class Group {
     draft.delete(this.stateName);
   }
 
-  /** Writes the changes to the draft of the stream, which is saved afterwards. */
+  /** Writes the changes to the stream's buffered fields, which are saved afterwards. */
   save(): void {
     const { draft, pending, index } = this.deps;
     const writer = new ByteWriter().raw(idBytes(this.lastId)).varint((this.entriesRead ?? -1) + 1);
@@ -214,14 +216,14 @@ export class Group {
     index.save();
   }
 
-  /** Where the entries of a consumer end in the index; undefined if some of them are not in it. */
+  /** Returns where a consumer's entries end in the index, or undefined if some of them are not indexed. */
   private *completeIndexEnd({ number, pending }: Consumer): Steps<number | undefined> {
     const { index } = this.deps;
     const end = yield* index.rankOf(consumerKey(number + 1));
     return end - (yield* index.rankOf(consumerKey(number))) === pending ? end : undefined;
   }
 
-  /** The pending entries that a range of the index refers to. */
+  /** Returns the pending entries that a range of the index refers to. */
   private *indexedElements(from: number, to: number): Steps<Uint8Array[]> {
     const elements: Uint8Array[] = [];
     for (const key of yield* this.deps.index.slice(from, to)) {
@@ -231,7 +233,7 @@ export class Group {
     return elements;
   }
 
-  /** The place that an ID has or would have among the pending entries, and its element if it is pending. */
+  /** Returns the rank that an ID has or would have among the pending entries, and its element if it is pending. */
   private *locate(id: bigint): Steps<{ readonly place: number; readonly element: Uint8Array | undefined }> {
     const { pending } = this.deps;
     const place = yield* pending.rankOf(idBytes(id));

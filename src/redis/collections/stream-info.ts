@@ -1,4 +1,4 @@
-/** XINFO: what there is to know of a stream. */
+/** Implements XINFO, which describes a stream. */
 import { nameOf } from '../../store/databases.js';
 import { arg, type Command, CommandError, integer, syntaxError, word } from '../exec/command.js';
 import type { CommandHandler } from '../exec/plan.js';
@@ -13,7 +13,7 @@ import { lagOf } from './stream-group-commands.js';
 import { idText, MAX_ID } from './stream-id.js';
 
 const map = (entries: Readonly<Record<string, Reply>>): Reply => ({ type: 'map', entries: Object.entries(entries) });
-/** Of entries and pending ones that FULL shows. */
+/** The default number of entries and pending entries that FULL shows. */
 const SHOWN = 10;
 
 function* groupsOf(stream: Stream): Steps<readonly (readonly [name: Uint8Array, group: Group])[]> {

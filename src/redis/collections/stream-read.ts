@@ -1,4 +1,4 @@
-/** XREAD and XREADGROUP: what is new in streams, for which clients may wait. */
+/** Implements XREAD and XREADGROUP, which read new stream entries and may block. */
 import { LIMITS } from '../../base/limits.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
@@ -20,10 +20,10 @@ import { idText, MAX_ID, readId } from './stream-id.js';
 interface Reading {
   readonly keys: readonly Buffer[];
   readonly ids: readonly Buffer[];
-  /** Where the first of these is among the words. */
+  /** The argument index of the first ID. */
   readonly idsAt: number;
   readonly count: number;
-  /** Undefined: it does not wait. */
+  /** Undefined if the command does not block. */
   readonly waitMs: number | undefined;
   /** The positions of the option BLOCK and of its value among the arguments. */
   readonly blockAt: readonly number[];
@@ -34,7 +34,7 @@ interface Reading {
 /** A read that finds nothing records the consumer's seen time only if the stored one is older, because that is a write. */
 const SEEN_RESOLUTION_MS = 20;
 
-/** The place behind STREAMS; undefined: there is none. */
+/** Returns the index of the argument after STREAMS, or undefined if there is no STREAMS. */
 function streamsArgumentIndex(args: readonly Buffer[]): number | undefined {
   for (let i = 0; i < args.length; i++) {
     const option = word(args, i);
@@ -105,7 +105,7 @@ const told = (found: readonly (readonly [Buffer, Reply])[]): Reply => {
   return { type: 'map', entries: found.map(([key, entries]) => [nameOf(key), entries]), isNested: true };
 };
 
-/** The ID after which XREAD begins: `$` is the last one, and `+` the one before the last entry. */
+/** Returns the ID after which XREAD begins: `$` is the last ID, and `+` the one just before the last entry. */
 function* startOf(stream: Stream, id: Buffer): Steps<bigint> {
   const text = id.toString('latin1');
   if (text !== '+') return text === '$' ? stream.lastId : readId(id);
@@ -134,7 +134,7 @@ interface ReadStream {
   readonly group: Group;
 }
 
-/** All of them, before anything is handed out. A key may be named twice. */
+/** Opens all streams and groups before anything is delivered. A key may be named twice. */
 function* openAll(
   { keys, ids, group: names }: Reading,
   context: HandlerContext,
@@ -189,7 +189,7 @@ function* readOfGroup(args: readonly Buffer[], context: HandlerContext): Command
 interface Delivery extends Pick<HandlerContext, 'quota'> {
   readonly consumer: Consumer;
   readonly nowMs: number;
-  /** Both are upper bounds: the consumer gets the rest with its next read. */
+  /** `count` and `maxBytes` are upper bounds. The consumer gets the rest with its next read. */
   readonly count: number;
   readonly maxBytes: number;
 }
@@ -211,7 +211,10 @@ function* deliverNew(
   return entries.map(entryReply);
 }
 
-/** The group has come to that entry. Its counter goes on only if no entry that it has not read was trimmed or deleted. */
+/**
+ * Advances the group to that entry. Its counter is incremented only if no entry that it has not read was trimmed or
+ * deleted.
+ */
 function* countRead(stream: Stream, group: Group, id: bigint, firstId: bigint): Steps<void> {
   const isContiguous = group.lastId >= firstId && (stream.deletedId === 0n || stream.deletedId < group.lastId);
   group.entriesRead =
@@ -219,7 +222,7 @@ function* countRead(stream: Stream, group: Group, id: bigint, firstId: bigint): 
   group.lastId = id;
 }
 
-/** How many there have ever been up to that one; undefined: nobody knows. */
+/** Returns the number of entries ever added up to that ID, or undefined if that cannot be determined. */
 export function* entriesUpTo(stream: Stream, id: bigint): Steps<number | undefined> {
   const { added, length, lastId, deletedId } = stream;
   if (added === 0) return 0;
@@ -254,7 +257,7 @@ function* repeat(
   return replies;
 }
 
-/** `$` means what is last when the wait begins. */
+/** Replaces each `$` with the stream's last ID at the time that blocking begins. */
 async function withIds({ requests }: RedisClient, args: readonly Buffer[], reading: Reading): Promise<Buffer[]> {
   const words = [...args];
   for (const [i, id] of reading.ids.entries()) {

@@ -1,12 +1,12 @@
 /**
- * A stream: its entries in the order of their names.
+ * Stores a stream, with its entries in ID order.
  *
- *   element := name(16 bytes) (length(varint) bytes)*             of the order (order/counted-btree.ts): fields and values
- *   's' := last name(16) last deleted name(16) added(varint) [stamp(8)]
+ *   element := ID(16 bytes) (length(varint) bytes)*             in the B-tree (order/counted-btree.ts): fields and values
+ *   's' := last ID(16) last deleted ID(16) added(varint) [stamp(8)]
  *   'g' := next number(varint) (number(varint) length(varint) name)*         groups (stream-group.ts)
  *
- * From cluster version 7 on every change of the entries or counters draws a new random stamp, and a change of groups does not. WATCH
- * compares it, because consumers must not abort a transaction that watches their stream.
+ * From cluster version 7 on every change of the entries or counters draws a new random stamp, and a change of groups
+ * does not. WATCH compares it, because consumers must not abort a transaction that watches their stream.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -20,7 +20,7 @@ import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
 export interface Entry {
   readonly id: bigint;
-  /** Fields, each with its value behind it. */
+  /** The entry's fields, each followed by its value. */
   readonly content: readonly Uint8Array[];
 }
 
@@ -29,13 +29,13 @@ export const STATE_NAME = Buffer.from(STATE);
 const GROUPS = 'g';
 const ID_BYTES = 16;
 const STAMP_BYTES = 8;
-/** For what lasts as long as a command. */
+/** Allocates bytes that live only as long as a command. */
 const SLAB = new ByteSlab();
 
-/** The last name that a stream has given, by its state. */
+/** Returns the last ID that a stream has assigned, from its state field. */
 export const lastIdIn = (state: Uint8Array | null | undefined): bigint => (state ? idIn(state) : 0n);
 
-/** A copy of the content stamp in the state of a stream; undefined if it has none. */
+/** Returns a copy of the content stamp in a stream's state, or undefined if it has none. */
 export function stampIn(state: Uint8Array | null | undefined): Uint8Array | undefined {
   if (!state) return undefined;
   const reader = new ByteReader(state.subarray(2 * ID_BYTES));
@@ -49,11 +49,11 @@ export class Stream {
   readonly key: Uint8Array;
   lastId = 0n;
   deletedId = 0n;
-  /** Entries that it has ever had. */
+  /** The number of entries ever added. */
   added = 0;
-  /** It may be there without entries. */
+  /** Whether the stream exists, which it may without entries. */
   isThere = false;
-  /** For `openCollection` alone. */
+  /** Exposed only for `openCollection`. */
   readonly draft: CollectionDraft;
   readonly order: Order;
   private readonly groupNumbers = new Map<string, number>();
@@ -66,7 +66,7 @@ export class Stream {
     this.order = order;
   }
 
-  /** @param forms what may be written; a command that only reads leaves it out */
+  /** @param forms Which stored forms may be written. A read-only command omits it. */
   static *open(key: Uint8Array, forms?: Pick<HandlerContext, 'indexesGroups'>): Steps<Stream> {
     const stream = yield* openCollection(key, 'stream', Stream.read);
     stream.indexesGroups = forms?.indexesGroups === true;
@@ -91,7 +91,7 @@ export class Stream {
     return this.order.count;
   }
 
-  /** 0: there is none. */
+  /** Returns the ID of the first entry, or 0 if there is none. */
   *firstId(): Steps<bigint> {
     const [first] = yield* this.order.slice(0, 1);
     return first === undefined ? 0n : idIn(first);
@@ -107,7 +107,10 @@ export class Stream {
     this.added++;
   }
 
-  /** Those with a name from `from` to `to`, both included; in reverse the last ones, and the last first. */
+  /**
+   * Returns up to `count` entries with IDs from `from` to `to` inclusive. If reversed, it returns the last ones, newest
+   * first.
+   */
   *range(from: bigint, to: bigint, count = Infinity, isReversed = false): Steps<Entry[]> {
     const first = yield* this.rankOf(from);
     const end = to >= MAX_ID ? this.length : yield* this.rankOf(to + 1n);
@@ -117,7 +120,10 @@ export class Stream {
     return isReversed ? entries.reverse() : entries;
   }
 
-  /** Up to `count` entries from a position on. It stops with the entry that reaches `maxBytes`, so it returns at least one if there is one. */
+  /**
+   * Returns up to `count` entries from a position on. It stops with the entry that reaches `maxBytes`, so it returns at
+   * least one if there is one.
+   */
   *entriesAt(from: number, count: number, maxBytes: number): Steps<Entry[]> {
     const entries: Entry[] = [];
     const end = Math.min(from + count, this.length);
@@ -140,7 +146,7 @@ export class Stream {
     return element !== undefined && idIn(element) === id ? entryIn(element) : undefined;
   }
 
-  /** How many have a lower name. */
+  /** Returns the number of entries with a lower ID. */
   rankOf(id: bigint): Steps<number> {
     return this.order.rankOf(idBytes(id));
   }
@@ -149,7 +155,7 @@ export class Stream {
     return this.order.discard(0, count);
   }
 
-  /** False: there was none. */
+  /** Removes an entry. Returns false if it did not exist. */
   *remove(id: bigint): Steps<boolean> {
     const place = yield* this.rankOf(id);
     const [found] = yield* this.order.slice(place, place + 1);

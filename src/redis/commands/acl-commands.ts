@@ -1,4 +1,4 @@
-/** What tools ask about users in the words of Redis' ACL. Users are made and changed by `dcache user`. */
+/** Implements the read-only Redis ACL subcommands that tools use. Users are created and changed with `dcache user`. */
 import { hasRole, type User } from '../../cluster/users/users.js';
 import { arg, CommandError, NO_KEYS, word, type Command } from '../exec/command.js';
 import { CATEGORIES, categoriesOf } from '../exec/command-rows.js';
@@ -7,7 +7,7 @@ import type { Reply } from '../resp/replies.js';
 
 const CHANGED_ELSEWHERE = 'ERR users are managed with `dcache user set` and `dcache user remove`';
 
-/** A user without a cluster that has some: what Redis calls default, which may do everything. */
+/** The user of a cluster that has no users: Redis's default user, with all permissions. */
 const EVERYBODY: User = { name: 'default', role: 'admin', prefixes: [], passwords: [], needsNoPassword: true };
 
 function usersOf({ node }: RedisClient): readonly User[] {
@@ -29,7 +29,7 @@ function channelsOf(user: User): string {
   return own?.join(' ') ?? keysOf(user).replaceAll('~', '&');
 }
 
-/** As ACL LIST has it, but for the hashes of passwords: they tell nobody anything. */
+/** Formats a user as ACL LIST does, but without the password hashes, which would be of no use to anyone. */
 function lineOf(user: User): string {
   const words = ['user', user.name, 'on', ...(user.needsNoPassword ? ['nopass'] : []), 'sanitize-payload'];
   return [...words, keysOf(user), channelsOf(user), commandsOf(user)].join(' ');
@@ -71,7 +71,7 @@ function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: rea
       authContext.may('admin');
       return usersOf(client).map(lineOf);
     case 'getuser': {
-      // Everybody may look at himself.
+      // Every user may inspect its own entry.
       if (name !== client.userName) authContext.may('admin');
       const user = usersOf(client).find((one) => one.name === name);
       return user === undefined ? null : describe(user);
@@ -86,7 +86,7 @@ function acl(table: ReadonlyMap<string, Command>, client: RedisClient, args: rea
   }
 }
 
-/** @param table all commands, this one included */
+/** @param table All commands, including this one. */
 export function aclCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
   return [
     {

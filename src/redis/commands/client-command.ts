@@ -1,10 +1,10 @@
-/** CLIENT: what a node knows of the connections to this port, and how they are named and ended. */
+/** Implements CLIENT, which inspects, names and closes the connections to this port of the node. */
 import { arg, type Command, CommandError, integer, integerFrom, NO_KEYS, syntaxError, word } from '../exec/command.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { errorReply, OK, type Reply } from '../resp/replies.js';
 import { beginTracking, caching, redirectOf, trackingInfo } from '../tracking/tracking-commands.js';
 
-/** Names stand in lists with spaces between the fields. */
+/** Validates a client name, which appears in lists with space-separated fields. */
 export function clientName(bytes: Buffer): string {
   if (bytes.some((byte) => byte <= 0x20 || byte > 0x7e)) {
     throw new CommandError('ERR Client names cannot contain spaces, newlines or special characters.');
@@ -46,7 +46,7 @@ function olderThan(text: Buffer): Filter {
   return ({ connectedAtMs }) => performance.now() - connectedAtMs >= 1000 * seconds;
 }
 
-/** @param args behind LIST */
+/** @param args The arguments after LIST. */
 function listed({ others }: RedisClient, args: readonly Buffer[]): readonly RedisClient[] {
   const all = [...others];
   if (args.length === 0) return all;
@@ -57,7 +57,7 @@ function listed({ others }: RedisClient, args: readonly Buffer[]): readonly Redi
   return all.filter(({ id }) => ids.includes(id));
 }
 
-/** @param args behind KILL: filters, all of which hold */
+/** @param args The arguments after KILL: filters that must all match. */
 function filtersOf(client: RedisClient, args: readonly Buffer[]): readonly Filter[] {
   if (args.length % 2 !== 0) throw syntaxError();
   const filters: Filter[] = [];
@@ -80,7 +80,7 @@ function filtersOf(client: RedisClient, args: readonly Buffer[]): readonly Filte
   return skipsMe ? [...filters, (other) => other !== client] : filters;
 }
 
-/** Each is answered what it has asked for before. */
+/** Closes the matching connections. Each still gets the replies to its earlier requests. */
 function kill(client: RedisClient, args: readonly Buffer[]): Reply {
   client.authContext.may('admin');
   const isByAddress = args.length === 1;
@@ -93,7 +93,10 @@ function kill(client: RedisClient, args: readonly Buffer[]): Reply {
   return isByAddress ? OK : found.length;
 }
 
-/** Ends the wait of another client. @param args behind UNBLOCK */
+/**
+ * Unblocks another client.
+ * @param args The arguments after UNBLOCK.
+ */
 function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
   const number = integer(arg(args, 0));
   const way = args.length < 2 ? 'timeout' : word(args, 1);
@@ -112,7 +115,7 @@ function isOn(args: readonly Buffer[], index: number): boolean {
   return text === 'on';
 }
 
-/** Words of each, its own included; negative: at least so many. */
+/** The number of arguments of each subcommand, including its name. A negative number is a minimum. */
 const ARITY: ReadonlyMap<string, number> = new Map([
   ['setname', 2],
   ['getname', 1],

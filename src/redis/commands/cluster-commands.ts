@@ -1,4 +1,7 @@
-/** CLUSTER: what clients of Redis Cluster ask, at the port that is made for them. At the other port the whole cluster looks like one server. */
+/**
+ * Implements CLUSTER for Redis Cluster clients, on their dedicated port. On the standalone port the whole cluster looks
+ * like one server.
+ */
 import { slotOf, SLOT_COUNT } from '../../cluster/slots.js';
 import { arg, CommandError, integer, NO_KEYS, word, type Command } from '../exec/command.js';
 import type { RedisClient } from '../server/redis-client.js';
@@ -11,7 +14,7 @@ function slots(owners: SlotOwners): Reply {
   return slotRuns(owners).map(({ first, last, owner: { id, host, port } }) => [first, last, [host, port, id]]);
 }
 
-/** Each owner once, the telling node too, with its runs. */
+/** Returns each owner once, including the replying node, with its slot ranges. */
 function nodesOf(owners: SlotOwners): readonly (readonly [SlotOwner, readonly SlotRun[]])[] {
   const byId = new Map<string, SlotOwner>([owners.self, ...owners.byPart].map((owner) => [owner.id, owner]));
   const runs = slotRuns(owners);
@@ -67,7 +70,7 @@ function info(client: RedisClient, owners: SlotOwners): Reply {
   return { type: 'text', text: lines.join('') };
 }
 
-/** Only of slots that this node owns, as in Redis; the keys are looked through one by one. */
+/** Counts keys only in slots that this node owns, as Redis does. It scans the keys one by one. */
 async function countKeysInSlot(client: RedisClient, owners: SlotOwners, bytes: Buffer): Promise<Reply> {
   const slot = integer(bytes);
   if (slot < 0 || slot >= SLOT_COUNT) throw new CommandError('ERR Invalid slot');

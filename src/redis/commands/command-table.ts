@@ -1,4 +1,4 @@
-/** All commands of the Redis port. COMMAND and the manual are made of it. */
+/** Lists all commands of the Redis port. The output of COMMAND and the manual are generated from this table. */
 import { aclCommands } from './acl-commands.js';
 import { BLOCKING_COMMANDS } from '../collections/blocking-commands.js';
 import { LIST_COMMANDS } from '../collections/list-commands.js';
@@ -57,7 +57,7 @@ const groups = [
   serverCommands(table),
   aclCommands(table),
 ];
-/** Commands that are several. */
+/** The container commands, which have subcommands. */
 const CONTAINERS = [
   'acl',
   'client',
@@ -92,5 +92,5 @@ function withHelp(command: Command): Command {
 
 for (const command of groups.flat()) table.set(command.name, withHelp(command));
 
-/** By their names in lower case. */
+/** All commands, by lower-case name. */
 export const COMMANDS: ReadonlyMap<string, Command> = table;

@@ -1,4 +1,4 @@
-/** Commands about the connection itself: what clients send before their first request. */
+/** Implements the connection commands, which clients send before their first request. */
 import { asDcacheError } from '../../base/errors.js';
 import { DEFAULT_USER } from '../../cluster/users/users.js';
 import { arg, CommandError, NO_KEYS, syntaxError, word, type Command, type CommandFlag } from '../exec/command.js';
@@ -10,12 +10,18 @@ import { OK, type Reply } from '../resp/replies.js';
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
 const BEFORE_AUTH: readonly CommandFlag[] = ['no_auth', ...FLAGS];
-/** What it says for itself: programs decide by it what they may send. */
+/** The Redis version that dcache reports. Clients use it to decide which commands they may send. */
 export const REDIS_VERSION = '7.2.4';
-/** In the answer to HELLO 3 alone: redis-py keeps its cache from servers that are older, though it asks nothing of them that is new. */
+/**
+ * The version reported only in the reply to HELLO 3. redis-py disables client-side caching for older servers, although
+ * it needs nothing new from them.
+ */
 const VERSION_FOR_CACHES = '7.4.0';
 
-/** As with Redis, "default" is let in with any password where it has none, and so it is while there are no users. */
+/**
+ * Authenticates a user. As in Redis, "default" is accepted with any password if it has none, which is also the case
+ * while there are no users.
+ */
 async function authenticate({ authContext, node }: RedisClient, user: string, password: string): Promise<void> {
   const { access } = node.service;
   await access.untilKnown();

@@ -1,4 +1,4 @@
-/** DUMP and RESTORE, by which tools copy keys from one server to another. */
+/** Implements DUMP and RESTORE, which tools use to copy keys between servers. */
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import type { Collection } from '../../store/collection.js';
 import {
@@ -30,7 +30,7 @@ import type { RedisClient } from '../server/redis-client.js';
 import { finished, Pace } from '../exec/pacing.js';
 import { OK, type Pieces, type Reply } from '../resp/replies.js';
 
-/** What takes more than a millisecond or so. */
+/** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;
 
 const dump = (args: readonly Buffer[]): Plan =>
@@ -46,7 +46,10 @@ function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
   return { type: 'large', whole, inPieces: () => dumpInPieces(of, value) };
 }
 
-/** As `dump` by itself: a large string is sent from where it lies, and its key is nobody else's turn until it is known to be one. */
+/**
+ * Runs `dump` as a standalone command. A large string is sent without copying, and the connection's other requests for
+ * the key wait until its type is known.
+ */
 function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const key = arg(args, 0);
   return client.requests.change(key, async (askNow) => {
@@ -91,7 +94,10 @@ function* valueIn(payload: Buffer, indexesGroups = false): Generator<undefined, 
 
 const restore = (args: readonly Buffer[]): Plan => restoring(targetOf(args), finished(valueIn(arg(args, 2))));
 
-/** What takes long to read is read in pieces, and its key is nobody else's turn meanwhile. */
+/**
+ * Runs RESTORE as a standalone command. A large payload is decoded in pieces, and the connection's other requests for
+ * the key wait meanwhile.
+ */
 function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const target = targetOf(args);
   return client.requests.change(arg(args, 0), async (askNow) => {
@@ -111,7 +117,7 @@ interface Target {
   readonly replaces: boolean;
 }
 
-/** What is wrong with the other arguments is told before the value is looked at, as Redis does. */
+/** Parses the arguments other than the payload, so that their errors are reported first, as in Redis. */
 function targetOf(args: readonly Buffer[]): Target {
   const key = arg(args, 0);
   const given = integer(arg(args, 1));

@@ -1,4 +1,4 @@
-/** Commands for hashes. Each is about one key, so that all of them can be parts of transactions. */
+/** Implements the hash commands. Each has a single key, so all of them can be part of a transaction. */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { isForNoNumber } from '../../store/commands/increment.js';
 import { type Field, fieldsIn as decodeFields } from '../../store/hashes/fields.js';
@@ -19,7 +19,7 @@ import { OK, type Reply } from '../resp/replies.js';
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 
-/** Those behind the key. */
+/** Parses the field-value pairs after the key. */
 function fieldsIn(command: string, args: readonly Buffer[]): Field[] {
   if (args.length % 2 === 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   const fields: Field[] = [];
@@ -34,7 +34,7 @@ const change = (args: readonly Buffer[], what: HashChange, toReply: Changed, ref
 
 const countOf: Changed = ({ count }) => count;
 
-/** The values of some fields, null for those that are missing. */
+/** Reads the values of some fields, with null for missing ones. */
 function getFields(args: readonly Buffer[], toReply: (values: readonly (Uint8Array | null)[]) => Reply): Plan {
   const names = args.slice(1);
   const hash = { type: 'fields', names } as const;
@@ -49,7 +49,7 @@ const getAll = (args: readonly Buffer[], toReply: (fields: readonly Field[]) => 
     toReply(decodeFields(value ?? EMPTY_BYTES)),
   );
 
-/** `part` of all fields, which `toReply` gives as well. */
+/** Replies with `part` of all fields. `toReply` builds the same reply from decoded fields. */
 const listAll = (args: readonly Buffer[], part: FieldPart, toReply: (fields: readonly Field[]) => Reply): Plan =>
   ask({ type: 'get', key: arg(args, 0), hash: { type: 'all' }, pin: true }, (answer: KvAnswer) => {
     const value = answer.type === 'pinned' || answer.type === 'get' ? answer.value : null;
@@ -78,7 +78,7 @@ function refusedFor(kind: string, tooLarge: string): Plan['refused'] {
   };
 }
 
-/** How many fields are asked for, and how they are told. */
+/** Returns how many fields are requested, and the function that builds the reply. */
 function randomQuery(args: readonly Buffer[]): readonly [count: number, toReply: (picked: readonly Field[]) => Reply] {
   if (args.length === 1) return [1, ([field]) => field?.name ?? null];
   const { count, withValues } = randomCount(args, 'withvalues');
@@ -91,7 +91,7 @@ function* random(args: readonly Buffer[]): CommandHandler {
   return toReply(yield* randomFields(arg(args, 0), 'hash', count));
 }
 
-/** As nodes of release 0.2.0 can be asked. */
+/** Picks from all fields, using only requests that nodes of release 0.2.0 support. */
 function randomOfAll(args: readonly Buffer[]): Plan {
   const [count, toReply] = randomQuery(args);
   return getAll(args, (fields) => toReply(finished(pickedAmong([...fields], count))));

@@ -1,4 +1,4 @@
-/** Commands for keys, whatever their values are, and for all of them together. */
+/** Implements the commands for keys of any type and for the whole keyspace. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { partitionNumber, slotOf } from '../../cluster/slots.js';
@@ -66,7 +66,10 @@ function lifetimeConditions(options: readonly Buffer[]): readonly LifetimeCondit
   return conditions;
 }
 
-/** @param unitMs of the number given. @param isAbsolute it counts from 1970 */
+/**
+ * @param unitMs The unit of the time argument, in ms.
+ * @param isAbsolute Whether the time counts from the Unix epoch.
+ */
 function expiry(command: string, unitMs: bigint, isAbsolute: boolean) {
   return (args: readonly Buffer[]): Plan => {
     const conditions = lifetimeConditions(args.slice(2));
@@ -80,7 +83,7 @@ function expiry(command: string, unitMs: bigint, isAbsolute: boolean) {
   };
 }
 
-/** -2: no such key, -1: it lives for ever. */
+/** Builds a TTL query, which returns -2 if the key does not exist and -1 if it does not expire. */
 function lifetime(toReply: (times: { ttlMs: number; expiresAtMs: number }) => number) {
   return (args: readonly Buffer[]): Plan =>
     ask({ type: 'inspect', key: arg(args, 0) }, ({ found, ttlMs, expiresAtMs }) => {
@@ -136,7 +139,7 @@ function keys(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   });
 }
 
-/** From a place at random on, and from the beginning where there is none behind it. */
+/** Returns the first key from a random scan position on, wrapping around to the start if there is none. */
 function randomKey(client: RedisClient): Promise<Reply> {
   const { database, node } = client;
   const { service } = node;

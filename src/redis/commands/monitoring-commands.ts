@@ -1,4 +1,4 @@
-/** Commands by which Redis' tools find slow requests and large values. */
+/** Implements the commands that Redis tools use to find slow requests and large values. */
 import { isIP } from 'node:net';
 import { shownName } from '../../store/databases.js';
 import { recordBytes, RECORD_VALUE } from '../../store/segments/record.js';
@@ -8,7 +8,7 @@ import type { RedisClient } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
 
 const USUAL_COUNT = 10;
-/** Subcommands of MEMORY, and what tells more here. */
+/** The unsupported subcommands of MEMORY, and the dcache tools to use instead. */
 const ELSEWHERE: readonly string[] = ['doctor', 'stats', 'purge', 'malloc-stats'];
 const MEMORY_TOOLS = 'use `dcache cluster status` or INFO memory';
 

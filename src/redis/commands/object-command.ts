@@ -1,4 +1,4 @@
-/** OBJECT: how Redis would keep a value, for tools that look at it. */
+/** Implements OBJECT, which reports the encoding that Redis would use for a value, for tools that inspect it. */
 import type { Collection } from '../../store/collection.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
 import { readAll } from '../collections/set-commands.js';
@@ -11,13 +11,13 @@ import { toCommand } from '../exec/planned-command.js';
 import type { RedisClient } from '../server/redis-client.js';
 import type { Reply } from '../resp/replies.js';
 
-/** By the settings that Redis 7.0 begins with. */
+/** The thresholds of Redis 7.0's default configuration. */
 const MOST_EMBEDDED_BYTES = 44;
 const MOST_LISTED_FIELDS = 512;
 const MOST_LISTED_MEMBERS = 128;
 const MOST_LISTED_BYTES = 64;
 const MOST_INTEGERS = 512;
-/** Of a field of such a hash, with its lengths. */
+/** The maximum size of one field of a listpack-encoded hash, including its lengths. */
 const LISTED_FIELD_BYTES = 2 * MOST_LISTED_BYTES + 2;
 
 const NO_FREQUENCY =

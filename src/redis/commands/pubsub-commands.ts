@@ -1,4 +1,4 @@
-/** Publish and subscribe: all nodes of the cluster are one (links/pubsub). */
+/** Implements the Pub/Sub commands. Channels are cluster-wide (links/pubsub). */
 import type { Subject } from '../../links/pubsub/channels.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../exec/command.js';
 import { matchesGlob } from '../../base/glob.js';
@@ -31,7 +31,7 @@ const end =
   (client: RedisClient, names: readonly Buffer[]): Reply =>
     client.listening.remove(subject, names);
 
-/** It leaves when everything is done that its connection has written before it. */
+/** Publishes a message after all earlier writes on the same connection have completed. */
 const publish =
   (isSharded: boolean) =>
   async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {

@@ -1,8 +1,9 @@
 /**
- * RENAME, RENAMENX, COPY and MOVE.
+ * Implements RENAME, RENAMENX, COPY and MOVE.
  *
- * Keys that are together are changed in one step, where they are. Others, large strings and large copies are copied first, and then the source is deleted if it
- * is still as it was copied: whoever dies in between leaves both, never none.
+ * Keys in the same hash slot are changed atomically on the node that owns them. Other keys, large strings and large
+ * copies are copied first, and the source is then deleted if it has not changed since. A crash in between leaves both
+ * keys, never neither.
  */
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -26,14 +27,17 @@ import type { RedisClient } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
 
 interface Transfer {
-  /** As the store knows them. */
+  /** The source and target keys, in the form that the store uses. */
   readonly from: Buffer;
   readonly to: Buffer;
-  /** The source goes. */
+  /** Whether the source is deleted. */
   readonly moves: boolean;
-  /** Whatever is there goes. */
+  /** Whether an existing target is overwritten. */
   readonly replaces: boolean;
-  /** What is answered when it is done, when there is something at the target that stays, and when there is no source. May throw a CommandError. */
+  /**
+   * Builds the reply for each outcome: success, an existing target that is kept, or a missing source. May throw a
+   * CommandError.
+   */
   readonly toReply: (outcome: Outcome) => Reply;
 }
 
@@ -52,7 +56,7 @@ function rename(replaces: boolean) {
   });
 }
 
-/** The same name in another database. */
+/** Returns the key with the same name in another database. */
 function moved(key: Buffer, database: number): Buffer {
   return Buffer.from(keyIn(database, nameOf(key)));
 }
@@ -82,7 +86,7 @@ function copy(args: readonly Buffer[]): Transfer {
   return { from, to, moves: false, replaces, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
-/** Where the keys are at hand. */
+/** Performs the transfer on the node that owns both keys. */
 function* go({ from, to, moves, replaces, toReply }: Transfer): CommandHandler {
   const source = yield* asked({ type: 'inspect', key: from });
   if (!source.found) return toReply('missing');
@@ -99,12 +103,12 @@ function* go({ from, to, moves, replaces, toReply }: Transfer): CommandHandler {
   return toReply('done');
 }
 
-/** Of a value that others go on changing. */
+/** The maximum number of attempts for a value that other clients keep changing. */
 const MOST_TRIES = 1_000;
 const BYTES_A_TRY = 16 * 1024;
 
 interface Copied {
-  /** Undefined: a string. */
+  /** Undefined for a string. */
   readonly of: Collection | undefined;
   readonly value: Uint8Array;
 }
@@ -142,9 +146,9 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
   });
 }
 
-/** One key after the other. */
+/** Performs the transfer non-atomically, one key after the other. */
 export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Transfer, 'toReply'>): Promise<Outcome> {
-  /** The copy, where the source has changed since it was made. */
+  /** The copy, if the source has changed since it was made. */
   let outdated: SeenKey | undefined;
   for (let tries = 0; tries < MOST_TRIES; tries++) {
     const source = await ask({ type: 'inspect', key: from });
@@ -177,7 +181,7 @@ export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Tran
   throw new CommandError('ERR the key changes faster than it can be copied; it still exists, and a copy may exist too');
 }
 
-/** Undefined: it is no such value any more. */
+/** Reads a value and its version. Returns undefined if the key is gone or has another type by now. */
 async function valueOf(
   ask: Ask,
   key: Uint8Array,
@@ -196,7 +200,7 @@ async function valueOf(
   return { value: await new Pace().through(joined(answer.value)), version: answer.version };
 }
 
-/** The version that the key has then; undefined if the condition does not hold. */
+/** Writes the copy and returns the key's new version, or undefined if the condition does not hold. */
 async function write(
   ask: Ask,
   key: Uint8Array,
@@ -266,7 +270,7 @@ const ROWS: readonly Row[] = [
   },
 ];
 
-/** None where the command is refused: it says so itself. */
+/** Returns the source and target keys, or none for invalid arguments, which the command reports itself. */
 function keysOf(transfer: Row['transfer'], args: readonly Buffer[]): readonly Buffer[] {
   try {
     const { from, to } = transfer(args);

@@ -1,4 +1,7 @@
-/** Commands about copies and modules of a server, which libraries and tools send to every one. Here nodes keep each other's data. */
+/**
+ * Implements the replication and module commands that libraries and tools send to every server. In dcache the nodes
+ * replicate each other's data themselves.
+ */
 import {
   arg,
   type Command,
@@ -14,14 +17,20 @@ import type { Reply } from '../resp/replies.js';
 
 const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
 
-/** What was written before on the connection is answered, and so kept, by then. */
+/**
+ * Implements WAIT. By the time it runs, the connection's earlier writes have been acknowledged and are therefore
+ * replicated.
+ */
 function wait({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const [wanted, timeoutMs] = [integer(arg(args, 0)), integer(arg(args, 1))];
   if (timeoutMs < 0) throw new CommandError('ERR timeout is negative');
   return requests.alone(() => Promise.resolve(wanted < 0 ? 0 : node.copies));
 }
 
-/** Counts the local node and its peers only where a write is on their disks before it is acknowledged. It never blocks. */
+/**
+ * Implements WAITAOF. It counts the local node and its peers only if a write is on their disks before it is
+ * acknowledged. It never blocks.
+ */
 function waitForDisks({ node, requests }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const wantedLocal = integer(arg(args, 0));
   if (wantedLocal < 0 || wantedLocal > 1)

@@ -1,4 +1,7 @@
-/** Scripts in Lua, about keys that they declare and others that lie with them. They run where their keys are decided (scripts/script-runner.ts), all at once or not at all. */
+/**
+ * Implements the Lua scripting commands. A script may use the keys that it declares and others in the same hash slot.
+ * It runs atomically on the node that owns its keys (scripts/script-runner.ts).
+ */
 import { createHash } from 'node:crypto';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
@@ -25,7 +28,10 @@ const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
 const READS: readonly CommandFlag[] = ['readonly', ...FLAGS];
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 
-/** Behind the script and the number of keys: the keys. @throws CommandError */
+/**
+ * Returns the keys, which follow the script and `numkeys`.
+ * @throws CommandError if `numkeys` is invalid.
+ */
 function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
   const count = Number(int64(arg(args, 1)));
   if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
@@ -33,7 +39,7 @@ function keysBehind(args: readonly Buffer[]): readonly Buffer[] {
   return args.slice(2, 2 + count);
 }
 
-/** For those who ask which keys a request has: none where it is not one. */
+/** Returns the key positions of a request, or none if the request is invalid. */
 function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
   try {
     const { length } = keysBehind(args);
@@ -44,7 +50,7 @@ function placesOfKeys(args: readonly Buffer[]): Command['keys'] {
   }
 }
 
-/** A user who may only read runs scripts that only read. */
+/** Returns whether the user may write. A read-only user's scripts run read-only. */
 function mayWrite({ authContext }: RedisClient): boolean {
   try {
     authContext.may('write');
@@ -59,7 +65,7 @@ function digestOf(digest: Buffer): string {
   return digest.toString('latin1').toLowerCase();
 }
 
-/** Undefined: no node knows it. */
+/** Fetches a script from another node. Resolves with undefined if no node has it. */
 async function findElsewhere({ node }: RedisClient, digest: string): Promise<Buffer | undefined> {
   if (!/^[\da-f]{40}$/.test(digest)) return undefined;
   const found = await node.scripts.findElsewhere(digest);
@@ -69,7 +75,7 @@ async function findElsewhere({ node }: RedisClient, digest: string): Promise<Buf
   return text;
 }
 
-/** A script as a client asks for it, without its text. */
+/** A client's script invocation, without the script's source. */
 interface Call {
   readonly client: RedisClient;
   readonly database: number;
@@ -78,7 +84,7 @@ interface Call {
   readonly unstorable: ScriptScope['unstorable'];
   readonly args: readonly Buffer[];
   readonly readsOnly: boolean;
-  /** What it has asked KEYS for in earlier runs, and how many of these there were. */
+  /** The key lists that the script requested with KEYS in earlier runs, and the number of those runs. */
   readonly listed?: { readonly lists: readonly KeyList[]; readonly runs: number };
 }
 
@@ -97,7 +103,7 @@ function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolea
   };
 }
 
-/** @param ask if its turn has come already */
+/** @param ask Given if the call has already passed the connection's ordering. */
 async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   // Its messages have their place as a PUBLISH has: behind all that the connection has asked before, ahead of the rest.
   if (ask === undefined && factsOf(text).mayPublish)
@@ -124,9 +130,9 @@ function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptSc
   return { database, isCluster, declared: keys.length, prefixes, lists: listed?.lists, unstorable };
 }
 
-/** A script as a part of an atomic transaction. */
+/** A script that is part of an atomic transaction. */
 export interface ListedCall {
-  /** Its entry in the list of commands. */
+  /** The script's entry in the list of commands. */
   readonly words: readonly Uint8Array[];
   readonly keys: readonly Buffer[];
   readonly readsOnly: boolean;
@@ -139,9 +145,10 @@ function listedCall(call: Call, text: Buffer): ListedCall {
 }
 
 /**
- * A queued EVAL or one of its variants as a part of an atomic transaction; undefined if the script may publish.
- * @param database the one that was selected when it was queued
- * @throws CommandError
+ * Converts a queued EVAL or one of its variants into part of an atomic transaction. Returns undefined if the script may
+ * publish.
+ * @param database The database that was selected when the command was queued.
+ * @throws CommandError if the arguments are invalid or the script is unknown.
  */
 export async function listedEval(
   client: RedisClient,
@@ -158,7 +165,10 @@ export async function listedEval(
 
 const CALL_ONE_COMMAND = Buffer.from('return redis.pcall(unpack(ARGV))');
 
-/** A queued command that builds key names, as SORT with BY does. It needs the scope of a script. Its keys carry their database already. */
+/**
+ * Wraps a queued command that builds key names, as SORT with BY does, because it needs the scope of a script. Its keys
+ * already carry their database.
+ */
 export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedCommand): ListedCall {
   const keys = keysAmong(command, args).filter(isStorableKey);
   const readsOnly = !command.flags.includes('write') || !mayWrite(client);
@@ -200,10 +210,12 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   });
 }
 
-/** Each may ask for lists by what it has found in those before. */
+/**
+ * The maximum number of runs of a script. Each run may request new key lists based on what it found in earlier ones.
+ */
 const MOST_RUNS = 16;
 
-/** `encodedReply`, unless the script has to run again with lists of keys. */
+/** Returns `encodedReply`, unless the script must run again with the key lists that it requested. */
 function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
   const wanted = wantedLists(encodedReply);
   if (wanted === undefined) return encodedReply;
@@ -218,14 +230,14 @@ function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask
 }
 
 interface TextFacts {
-  /** By which it travels; empty if it is short, and does so itself. */
+  /** The digest by which the script is sent; empty if the script is short enough to be sent as text. */
   readonly digest: string;
-  /** Nodes of older releases cannot read a program that says so, and have nothing to publish with. */
+  /** Nodes of older releases cannot decode a program with this flag, and cannot publish from scripts. */
   readonly mayPublish: boolean;
 }
 
 const SHORT_TEXT_BYTES = 512;
-/** For as long as a text is kept. */
+/** Caches the facts about a script's source for as long as the source is retained. */
 const FACTS = new WeakMap<Buffer, TextFacts>();
 
 function factsOf(text: Buffer): TextFacts {
@@ -238,7 +250,10 @@ function factsOf(text: Buffer): TextFacts {
   return facts;
 }
 
-/** One that declares no keys runs here, up to the first that it uses: that one says where it belongs, to begin anew. */
+/**
+ * Runs a script that declares no keys on this node until it first uses one. That key determines where the script is
+ * restarted.
+ */
 function runWithoutKeys(engine: ScriptEngine, script: Script): ScriptAnswer | Uint8Array {
   const isHere = (key: Uint8Array): never => {
     throw new KeyNeeded(key);

@@ -1,4 +1,4 @@
-/** Commands that ask the node about itself: INFO, CONFIG, COMMAND, and what tools try. */
+/** Implements the commands that query the node itself: INFO, CONFIG, COMMAND and others that tools probe. */
 import { setTimeout } from 'node:timers/promises';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, syntaxError, word } from '../exec/command.js';
 import { categoriesOf, keySpecifications } from '../exec/command-rows.js';
@@ -33,7 +33,7 @@ function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
   return { type: 'map', entries };
 }
 
-/** As COMMAND INFO tells it, in the ten fields of Redis 7. */
+/** Describes a command as COMMAND INFO does, with the ten fields of Redis 7. */
 function rowOf(command: Command): Reply {
   const { name, arity, flags, keys } = command;
   const set = (texts: readonly string[]): Reply => ({
@@ -74,7 +74,7 @@ function keysOf(table: ReadonlyMap<string, Command>, args: readonly Buffer[]): R
   return keys;
 }
 
-/** @param args behind LIST */
+/** @param args The arguments after LIST. */
 function namesOf(table: ReadonlyMap<string, Command>, args: readonly Buffer[]): Reply {
   const names = [...table.keys()];
   if (args.length === 0) return names;
@@ -152,7 +152,7 @@ export function introspectionCommands(table: ReadonlyMap<string, Command>, secti
   return rows.map(serverCommand);
 }
 
-/** @param table all commands, these included */
+/** @param table All commands, including these. */
 export function serverCommands(table: ReadonlyMap<string, Command>): readonly Command[] {
   const rows: readonly Row[] = [
     {
@@ -195,7 +195,7 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
 type Section = Readonly<Record<string, string | number>>;
 type Sections = Readonly<Record<string, (client: RedisClient) => Section | Promise<Section>>>;
 
-/** Sections that are left out unless somebody names them, or all. */
+/** The INFO sections that are omitted unless they, or all sections, are requested. */
 const ONLY_ASKED = ['commandstats', 'latencystats', 'modules', 'errorstats'];
 const EVERYTHING = ['all', 'everything'];
 
@@ -203,7 +203,10 @@ const LONGEST_COUNT_MS = 500;
 
 const megabytes = (bytes: number): string => `${(bytes / 1024 ** 2).toFixed(2)}M`;
 
-/** What INFO answers: the sections and names that clients and tools look for, with the numbers of this node. */
+/**
+ * Returns the server section of INFO. The sections use the names that clients and tools expect, with this node's
+ * values.
+ */
 function server({ runId, version, nodeId, mode, clusterId, serverMode }: RedisNode): Section {
   const uptime = Math.floor(process.uptime());
   return {
@@ -222,7 +225,7 @@ function server({ runId, version, nodeId, mode, clusterId, serverMode }: RedisNo
   };
 }
 
-/** All figures are those of this node, not of the cluster. */
+/** Returns the memory section. All figures are those of this node, not of the cluster. */
 function memory(node: RedisNode): Section {
   const used = node.usedMemoryBytes;
   const resident = node.residentMemoryBytes;
@@ -246,7 +249,10 @@ function cpu(): Section {
   return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
 }
 
-/** The keys that DBSIZE counts. Clients ask for INFO before they begin: where nobody can tell at once, nothing is said of them. */
+/**
+ * Returns the keyspace section, with the keys that DBSIZE counts. Clients send INFO at startup, so the section is empty
+ * if the counts are not available promptly.
+ */
 async function keyspace(client: RedisClient): Promise<Section> {
   const counted = client.countKeys().catch(() => []);
   const counts = await Promise.race([counted, setTimeout(LONGEST_COUNT_MS, [], { ref: false })]);
@@ -292,7 +298,7 @@ const SECTIONS: Sections = {
   keyspace,
 };
 
-/** @param asked names of sections; none: those that most people want. One that does not exist is empty. */
+/** @param asked The section names, or none for the default sections. An unknown section is empty. */
 async function infoText(sections: Sections, client: RedisClient, asked: readonly string[]): Promise<string> {
   const wantsAll = asked.some((name) => EVERYTHING.includes(name));
   const wantsUsual = asked.length === 0 || asked.includes('default');

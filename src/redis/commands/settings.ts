@@ -1,4 +1,4 @@
-/** The settings of a node by the names that Redis has for them, for clients that ask before they begin. */
+/** Exposes a node's settings under their Redis names, for clients that check them at startup. */
 import { LIMITS } from '../../base/limits.js';
 import { MAX_SLOW_REQUESTS, SLOW_MS } from '../../reports/activity/slow-requests.js';
 import { DATABASES } from '../../store/databases.js';
@@ -45,7 +45,10 @@ export function settingsOf(node: RedisNode): Readonly<Record<string, string>> {
   };
 }
 
-/** CONFIG SET. @param args behind SET */
+/**
+ * Implements CONFIG SET.
+ * @param args The arguments after SET.
+ */
 export async function changeSetting({ node, authContext }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   if (args.length === 0 || args.length % 2 === 1) {
     throw new CommandError("ERR wrong number of arguments for 'config|set' command");
@@ -77,7 +80,7 @@ function waivesDurability(name: string, text: string): boolean {
   return name === 'appendonly' && text === 'no';
 }
 
-/** For the whole cluster. */
+/** Changes the keyspace notification setting for the whole cluster. */
 async function changeKeyEvents(node: RedisNode, text: Buffer): Promise<Refusal | undefined> {
   const letters = settingOf(text.toString('latin1'));
   if (letters === undefined)

@@ -1,4 +1,4 @@
-/** Commands for strings. */
+/** Implements the string commands. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -33,7 +33,10 @@ const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 
 const TIMES = new Set(['ex', 'px', 'exat', 'pxat']);
 
-/** @param option ex, px, exat or pxat. @throws CommandError */
+/**
+ * @param option One of ex, px, exat and pxat.
+ * @throws CommandError if the time is invalid.
+ */
 function lifetimeOf(option: string, value: Buffer, command: string): Lifetime {
   const given = int64(value);
   const ms = option.startsWith('ex') ? given * 1000n : given;
@@ -43,7 +46,7 @@ function lifetimeOf(option: string, value: Buffer, command: string): Lifetime {
   return isAbsolute ? { type: 'until', atMs: endOf(ms) } : lifetimeAfter(ms);
 }
 
-/** A large value is answered from where it lies. */
+/** Plans a GET. A large value is pinned and sent without copying. */
 const planGet = (args: readonly Buffer[]): Plan => ask({ type: 'get', key: arg(args, 0), pin: true }, valueOf);
 
 function valueOf(answer: KvAnswer): null | Uint8Array | Extract<Reply, { readonly type: 'pinned' }> {
@@ -84,7 +87,7 @@ function planSet(args: readonly Buffer[]): Plan {
   });
 }
 
-/** SETEX and PSETEX. */
+/** Plans SETEX or PSETEX. */
 function setWith(option: string, command: string) {
   return (args: readonly Buffer[]): Plan => {
     const lifetime = lifetimeOf(option, arg(args, 1), command);
@@ -148,7 +151,7 @@ const strlen = (args: readonly Buffer[]): Plan =>
     return valueBytes;
   });
 
-/** Null where there is none, or a hash. */
+/** Reads a string. Returns null if the key does not exist or holds a collection. */
 async function stringOf(client: RedisClient, key: Buffer): Promise<ReturnType<typeof valueOf>> {
   try {
     return valueOf(await client.requests.execute({ type: 'get', key, pin: true }));
@@ -158,7 +161,9 @@ async function stringOf(client: RedisClient, key: Buffer): Promise<ReturnType<ty
   }
 }
 
-/** Bounded as a whole: a request of a few MB can name a large value a million times. */
+/**
+ * Implements MGET. The total reply size is bounded, since a request of a few MB can name a large value a million times.
+ */
 function mget(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   const most = LIMITS.maxRedisValuesReplyBytes;
   let bytes = 0;
@@ -188,7 +193,7 @@ function* setAllWhereMissing(args: readonly Buffer[]): CommandHandler {
   return 1;
 }
 
-/** All or none, so their keys have to be where that can be decided at once. */
+/** Implements MSETNX. It is atomic, so its keys must be in the same hash slot. */
 async function setAllIfAbsent(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const requests = setsOf('msetnx', args);
   const keys = requests.map(({ key }) => key);

@@ -1,6 +1,6 @@
 /**
- * MULTI and what goes with it. Commands about keys that are together are one transaction of the store; others, and those for all keys, are
- * carried out in order, and others may see the middle.
+ * Implements MULTI and its related commands. If all keys are in the same hash slot, the commands run as one atomic
+ * store transaction. Otherwise, and with commands that affect all keys, they run in order but not atomically.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
@@ -35,7 +35,7 @@ import { isSameAsWatched, seeKey } from '../exec/watched-keys.js';
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const NOTHING_DONE: Reply = { type: 'no-array' };
 const QUEUED: Reply = { type: 'status', text: 'QUEUED' };
-/** What an argument takes beside its bytes. */
+/** The memory overhead of an argument, in addition to its bytes. */
 const ARGUMENT_BYTES = 100;
 
 function begin(client: RedisClient): Reply {
@@ -44,7 +44,7 @@ function begin(client: RedisClient): Reply {
   return OK;
 }
 
-/** Keeps a command until EXEC. There may be half a million, so nothing is made of them yet. */
+/** Queues a command until EXEC. There may be half a million, so they are not processed yet. */
 export function enqueue(node: RedisNode, transaction: Transaction, queued: QueuedCommand): Reply {
   const { command, args } = queued;
   transaction.bytes += args.reduce((sum, { length }) => sum + length + ARGUMENT_BYTES, 0);
@@ -57,16 +57,16 @@ export function enqueue(node: RedisNode, transaction: Transaction, queued: Queue
   return QUEUED;
 }
 
-/** It asks the store nothing. */
+/** Returns whether the command makes no request to the store. */
 const isOfConnection = ({ command: { group, name } }: QueuedCommand): boolean =>
   group === 'connection' || group === 'pubsub' || ['unwatch', 'wait', 'waitaof'].includes(name);
 const isEval = ({ command }: QueuedCommand): boolean => command.name.startsWith('eval');
 const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
-/** Nothing may overtake it, nor be overtaken by it. */
+/** Returns whether the command must neither overtake nor be overtaken by any other. */
 const isBarrier = (queued: QueuedCommand | undefined): boolean =>
   queued === undefined || isOfConnection(queued) || mustBeBarrier(queued.command, queued.args);
 
-/** What was watched is forgotten in any case. */
+/** Ends the transaction and returns it. The watched keys are always cleared. */
 function end(client: RedisClient, command: string): Transaction & { readonly watched: readonly WatchedKey[] } {
   const { transaction, watched } = client;
   if (transaction === undefined) throw new CommandError(`ERR ${command} without MULTI`);
@@ -75,13 +75,13 @@ function end(client: RedisClient, command: string): Transaction & { readonly wat
   return { ...transaction, watched };
 }
 
-/** A command of a transaction: what it asks, or, of one that asks the store nothing, its reply. */
+/** One command of a transaction: its requests or, if it makes none to the store, its reply. */
 interface Step {
   readonly queued: QueuedCommand;
-  /** Of a command that has a course: its keys. */
+  /** The keys of a command that has a handler. */
   readonly keys: readonly Buffer[] | undefined;
   readonly plan?: Plan;
-  /** Of one that runs as a script. */
+  /** Set for a command that runs as a script. */
   readonly listed?: ListedCall;
   readonly reply?: Reply;
 }
@@ -97,8 +97,8 @@ function stepOf(queued: QueuedCommand): Step {
 }
 
 /**
- * Turns into scripts of the transaction what cannot be one of its commands: those that build key names and, after WATCH, EVAL. Without
- * WATCH an EVAL runs by itself, so that it may use keys of another slot.
+ * Converts the steps that cannot be plain commands of the transaction into scripts within it: commands that build key
+ * names and, after WATCH, EVAL. Without WATCH an EVAL runs by itself, so that it may use keys of another slot.
  */
 async function withScripts(client: RedisClient, steps: readonly Step[], isWatched: boolean): Promise<readonly Step[]> {
   const all: Step[] = [];
@@ -162,7 +162,7 @@ function decidesByWhatIsThere({ keys, plan }: Step): boolean {
   return keys !== undefined || (plan?.atOnce?.unchanged.length ?? 0) > 0;
 }
 
-/** As `atOnce`, for commands of which some decide by what they read. */
+/** Works like `atOnce`, for commands of which some depend on what they read. */
 async function whereKeysAre(
   client: RedisClient,
   steps: readonly Step[],
@@ -208,7 +208,10 @@ function onlyKeys(): CommandError {
   return new CommandError('ERR after WATCH a transaction can contain only single-key commands; nothing was changed');
 }
 
-/** Undefined: it is too large for one step, nothing is done, and nobody has asked for more than one behind the other. */
+/**
+ * Runs the steps as one atomic store transaction. Returns undefined, without any effect, if it is too large and no keys
+ * are watched, so that running the commands in order suffices.
+ */
 async function atOnce(
   client: RedisClient,
   steps: readonly Step[],
@@ -242,7 +245,7 @@ function toReply(plan: Plan, replies: readonly KeyReply[]): Reply {
   }
 }
 
-/** As outside of a transaction: the store keeps the order of each key, and others go side by side. */
+/** Runs the commands as outside a transaction: requests for the same key stay in order, and others run concurrently. */
 async function inOrder(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
   const replies: Reply[] = [];
   const pace = new Pace();

@@ -1,6 +1,7 @@
 /**
- * Settings by which Redis chooses how to pack collections. Set-up scripts and test suites change them before they begin, and end if they cannot. The
- * store has one form for all sizes, so they are checked, kept until the node ends, and told back; nothing else depends on them.
+ * Accepts the settings with which Redis chooses the encoding of collections. Setup scripts and test suites change them
+ * at startup and exit if they cannot. The store has one encoding for all sizes, so these settings are validated, kept
+ * until the node exits and reported back, but have no other effect.
  */
 
 interface Tuning {
@@ -8,7 +9,7 @@ interface Tuning {
   readonly least: number;
 }
 
-/** As Redis 7.0 begins. */
+/** The defaults of Redis 7.0. */
 const TUNINGS: ReadonlyMap<string, Tuning> = new Map([
   ['hash-max-listpack-entries', { atFirst: 512, least: 0 }],
   ['hash-max-listpack-value', { atFirst: 64, least: 0 }],
@@ -32,7 +33,7 @@ const UNITS: Readonly<Partial<Record<string, number>>> = {
   gb: 2 ** 30,
 };
 
-/** Before Redis 7 a listpack was a ziplist, and both names are in use. */
+/** Before Redis 7, listpack settings were named ziplist, and both names are in use. */
 const currentName = (name: string): string => name.replace('ziplist', 'listpack');
 
 export function isTuning(name: string): boolean {
@@ -42,14 +43,18 @@ export function isTuning(name: string): boolean {
 export class Tunings {
   private readonly values = new Map([...TUNINGS].map(([name, { atFirst }]) => [name, atFirst]));
 
-  /** Under all of their names. */
+  /** The settings under both their names. */
   get all(): Readonly<Record<string, string>> {
     const all: Record<string, string> = {};
     for (const [name, value] of this.values) all[name] = all[name.replace('listpack', 'ziplist')] = String(value);
     return all;
   }
 
-  /** All of them or none. @param changes of tunings, names in lower case. @returns why it is none */
+  /**
+   * Applies either all changes or none.
+   * @param changes The settings to change, with lower-case names.
+   * @returns The reason if none were applied.
+   */
   change(changes: readonly (readonly [name: string, text: string])[]): Refusal | undefined {
     for (const [name, text] of changes) {
       const { least = 0 } = TUNINGS.get(currentName(name)) ?? {};
@@ -65,7 +70,7 @@ export interface Refusal {
   readonly problem: string;
 }
 
-/** NaN: there is none. */
+/** Parses a number with an optional unit. Returns NaN if it is invalid. */
 function numberIn(text: string): number {
   const [, digits, unit = ''] = /^(-?\d{1,12})([a-z]*)$/.exec(text.toLowerCase()) ?? [];
   return Number(digits) * (UNITS[unit] ?? NaN);

@@ -1,12 +1,14 @@
-/** Commands of Redis 7.4 that there are not, and why: a part of the manual, and of the answer to whoever asks for one. */
+/**
+ * Lists the commands of Redis 7.4 that are not supported, and why. The manual and the error replies both use this list.
+ */
 import { COMMANDS } from './command-table.js';
 
 interface Absent {
   readonly what: string;
   readonly why: string;
-  /** Whoever asks for one is told so. */
+  /** The reason reported to a client that calls one of these commands. */
   readonly reason: string;
-  /** Upper case, with single spaces between them. */
+  /** The command names in upper case, separated by single spaces. */
   readonly names: string;
 }
 
@@ -74,7 +76,7 @@ const ALL: readonly Absent[] = [
   },
 ];
 
-/** Without those that there are by now. */
+/** The unsupported commands, excluding any that are implemented by now. */
 export const UNSUPPORTED_COMMANDS: readonly (Omit<Absent, 'names'> & { readonly names: readonly string[] })[] = ALL.map(
   ({ names, ...why }) => ({ ...why, names: names.split(' ').filter((name) => !COMMANDS.has(name.toLowerCase())) }),
 ).filter(({ names }) => names.length > 0);
@@ -83,7 +85,7 @@ const REASONS = new Map(
   UNSUPPORTED_COMMANDS.flatMap(({ names, reason }) => names.map((name) => [name, reason] as const)),
 );
 
-/** Why there is no such command, if Redis has one. */
+/** Returns why a Redis command is unsupported, or undefined if it is not listed. */
 export function unsupportedReason(name: string): string | undefined {
   return REASONS.get(name.toUpperCase());
 }

@@ -1,8 +1,9 @@
 /**
- * A value as DUMP gives it and RESTORE takes it, in the form of Redis' own files, so that tools which copy keys from server to server work.
+ * Encodes and decodes the payload of DUMP and RESTORE in Redis's RDB format, so that tools that copy keys between
+ * servers work.
  *
  *   dump   := type(1 byte) value version(2 bytes) checksum(8 bytes)                                              (little-endian)
- *   value  := string | count(length) element* | list(string)          by its type. An element: string, of a hash two, of a sorted set string and score
+ *   value  := string | count(length) element* | list(string)          depending on the type. An element is a string; two for a hash; string and score for a sorted set
  */
 import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
@@ -31,7 +32,10 @@ import { finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../
 
 export { DumpError };
 
-/** Of Redis 2.6, which had DUMP first: strings are the same since, and a server refuses what is newer than itself. */
+/**
+ * The format version of Redis 2.6, which introduced DUMP. Strings have not changed since, and a server rejects versions
+ * newer than its own.
+ */
 const VERSION = 6;
 const FOOTER_BYTES = 10;
 const TYPE = {
@@ -51,7 +55,7 @@ const TYPE = {
   'set as listpack': 20,
 } as const;
 
-/** `fields`: as the store has them. */
+/** A decoded value. `fields` are in the store's form. */
 export type DumpedValue =
   | { readonly of: undefined; readonly value: Uint8Array }
   | { readonly of: Collection; readonly fields: readonly Field[] };
@@ -62,16 +66,16 @@ export function encodeDump(value: Uint8Array): Buffer {
   return finished(dumpInPieces(undefined, value));
 }
 
-/** @param fields as fields.ts has them */
+/** @param fields The fields in the encoding of fields.ts. */
 export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer {
   return finished(dumpInPieces(of, fields));
 }
 
-/** A few milliseconds of work, of code that is not compiled yet as well. */
+/** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
 const FIELDS_A_PIECE = 5_000;
 const CHECKED_BYTES_A_PIECE = 128 * 1024;
 
-/** The dump of a string, or of a collection in the form of fields.ts, made a piece at a time. */
+/** Incrementally builds the dump of a string, or of a collection in the encoding of fields.ts. */
 export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
   const dump =
     of === undefined ? writeString(value) : of === 'hash' ? yield* writeHash(value) : yield* writeElements(of, value);
@@ -90,7 +94,7 @@ function* addInPieces(checksum: Crc64, bytes: Uint8Array): Generator<undefined, 
   }
 }
 
-/** The dump of a string in parts, of which those of the value are as they were given. */
+/** Builds the dump of a string as a list of parts, which includes the value's parts without copying them. */
 export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined, readonly Uint8Array[], undefined> {
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
   const footer = Buffer.alloc(FOOTER_BYTES);
@@ -136,7 +140,7 @@ function* writeHash(fields: Uint8Array): Generator<undefined, Buffer, undefined>
   return dump;
 }
 
-/** Scores as Redis wrote them in the first place: every version reads them. */
+/** Writes a collection other than a hash. Scores use Redis's original text form, which every version reads. */
 function* writeElements(of: Exclude<Collection, 'hash'>, fields: Uint8Array): Generator<undefined, Buffer, undefined> {
   if (of === 'stream') return Buffer.concat([...(yield* writeStream(fields)), new Uint8Array(FOOTER_BYTES)]);
   const elements = yield* elementsIn(of, fields);
@@ -155,12 +159,18 @@ function scoreText(score: number): Buffer {
   return Buffer.from(String.fromCharCode(text.length) + text, 'latin1');
 }
 
-/** @param mostBytes of what is unpacked. @throws DumpError */
+/**
+ * @param mostBytes The limit on the decompressed size.
+ * @throws DumpError if the payload is invalid.
+ */
 export function decodeDump(dump: Buffer, mostBytes?: number): DumpedValue {
   return finished(decodeInPieces(dump, mostBytes));
 }
 
-/** A piece at a time. @throws DumpError */
+/**
+ * Decodes a dump incrementally.
+ * @throws DumpError if the payload is invalid.
+ */
 export function* decodeInPieces(
   dump: Buffer,
   mostBytes: number = LIMITS.maxValueBytes,
@@ -218,7 +228,7 @@ export function* decodeInPieces(
   }
 }
 
-/** The last things in it. */
+/** Reads `count` strings, which must end the body. */
 function* stringsIn(body: DumpReader, count: number): Paced<readonly Uint8Array[]> {
   const strings: Uint8Array[] = [];
   while (strings.length < count) if (strings.push(body.string()) % ITEMS_A_PIECE === 0) yield;
@@ -226,7 +236,7 @@ function* stringsIn(body: DumpReader, count: number): Paced<readonly Uint8Array[
   return strings;
 }
 
-/** Each part says whether it is one large element or a packed list of some. */
+/** Reads a list's parts, each of which is marked as either one large element or a packed list of elements. */
 function* elementsOfParts(body: DumpReader): Paced<readonly Uint8Array[]> {
   const elements: Uint8Array[] = [];
   for (let left = body.length(); left > 0; left--) {
@@ -255,7 +265,7 @@ function* scoredIn(body: DumpReader, scoreOf: () => number): Paced<DumpedValue> 
   return yield* sortedSetOf(elements);
 }
 
-/** Each member once: else the order would have some that nobody finds. */
+/** Builds a sorted set and rejects duplicate members, which would leave unreachable elements in the B-tree. */
 function* sortedSetOf(elements: readonly Element[]): Paced<DumpedValue> {
   const members = new LargeMap<true>();
   yield* forEachPaced(elements, ({ bytes }) => members.set(toLatin1(bytes), true));
@@ -263,7 +273,7 @@ function* sortedSetOf(elements: readonly Element[]): Paced<DumpedValue> {
   return yield* collectionOf('zset', elements);
 }
 
-/** Members, each with its score behind it. */
+/** Builds a sorted set from members that are each followed by their score. */
 function* scoredOf(items: readonly Uint8Array[]): Paced<DumpedValue> {
   const pairs = yield* fieldsOf(items);
   return yield* sortedSetOf(yield* mapPaced(pairs, ({ name, value }) => ({ bytes: name, score: scoreIn(value) })));
@@ -280,8 +290,9 @@ function* fieldsOf(items: readonly Uint8Array[]): Paced<readonly Field[]> {
 }
 
 /**
- * CRC-64 of Jones: polynomial 0xad93d23594c935a9, reflected. In halves of 32 bits, eight bytes at a time: for each of them a table that has what it comes to
- * behind those that follow it (Kounavis and Berry, "A systematic approach to building high performance software-based CRC generators", 2005).
+ * The tables for CRC-64/Jones (polynomial 0xad93d23594c935a9, reflected). It is computed in 32-bit halves, eight bytes
+ * at a time, with one table per byte position (slicing-by-8: Kounavis and Berry, "A systematic approach to building
+ * high performance software-based CRC generators", 2005).
  */
 const [LOW, HIGH] = ((): readonly [Int32Array, Int32Array] => {
   const low = new Int32Array(8 * 256);

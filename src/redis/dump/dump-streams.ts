@@ -1,11 +1,12 @@
 /**
- * A stream in a dump (dump-format.ts). Numbers are lengths, a name is two of them, a raw name 16 bytes, a time 8.
+ * Encodes and decodes a stream in a dump (dump-format.ts). Numbers are encoded as lengths and an ID as two of them. A
+ * raw ID has 16 bytes and a time has 8.
  *
- *   stream   := count (raw name(string) node(string))* length last-name [first-name deleted-name added] count group*
+ *   stream   := count (raw ID(string) node(string))* length last-ID [first-ID deleted-ID added] count group*
  *   node     := live deleted count field* 0 entry*                                     a listpack
- *   entry    := flags ms number (value* | count (field value)*) items                  its name as a difference from that of its node
- *   group    := name(string) last-name [read] count (raw name, time, deliveries)* count consumer*
- *   consumer := name(string) seen-time [active-time] count raw name*
+ *   entry    := flags ms number (value* | count (field value)*) items                  its ID as a delta from that of its node
+ *   group    := name(string) last-ID [read] count (raw ID, time, deliveries)* count consumer*
+ *   consumer := name(string) seen-time [active-time] count raw ID*
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import type { Field } from '../../store/hashes/fields.js';
@@ -20,9 +21,9 @@ import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.
 import { ITEMS_A_PIECE, type Paced } from '../exec/pacing.js';
 import { encodeListpack, itemsOfListpack } from './packed-lists.js';
 
-/** Of Redis 5, 7.0 and 7.2. */
+/** The stream type bytes of Redis 5, 7.0 and 7.2. */
 export const STREAM_TYPES = { first: 15, withCounts: 19, withActivity: 21 } as const;
-/** The version of the dump format that introduced the form in which a stream was written, by its first byte. */
+/** Returns the dump format version that introduced a stream's encoding, given its type byte. */
 export const streamVersionOf = (type: number | undefined): number => (type === STREAM_TYPES.first ? 9 : 10);
 
 const ID_BYTES = 16;
@@ -31,7 +32,7 @@ const NODES_A_PIECE = 10;
 const DELETED = 1n;
 const HAS_FIELDS_OF_NODE = 2n;
 
-/** Whether the stream has counters that a reader could not derive from the form of Redis 5, which has none. */
+/** Returns whether the stream has counters that a reader could not derive from the Redis 5 encoding, which has none. */
 function* needsCounters(stream: Stream): Steps<boolean> {
   if (stream.added !== stream.length || stream.deletedId !== 0n) return true;
   for (const name of stream.groupNames) {
@@ -42,8 +43,8 @@ function* needsCounters(stream: Stream): Steps<boolean> {
 }
 
 /**
- * The parts of its dump from the type on, made a piece at a time, in the oldest form that loses nothing.
- * @param fields as fields.ts has them
+ * Incrementally builds the parts of a stream's dump from the type byte on, in the oldest encoding that loses nothing.
+ * @param fields The fields in the encoding of fields.ts.
  */
 export function* writeStream(fields: Uint8Array): Generator<undefined, readonly Uint8Array[], undefined> {
   const read = yield* readerOf(fields);
@@ -119,7 +120,11 @@ function timeOf(ms: number): Uint8Array {
   return bytes;
 }
 
-/** Its fields as the store has them. @param indexesGroups as in `HandlerContext`. @throws DumpError */
+/**
+ * Decodes a stream into the store's fields.
+ * @param indexesGroups As in `HandlerContext`.
+ * @throws DumpError if the payload is invalid.
+ */
 export function readStream(body: DumpReader, type: number, indexesGroups: boolean): Paced<readonly Field[]> {
   return fieldsMadeBy(function* () {
     const stream = yield* Stream.open(EMPTY_BYTES, { indexesGroups });
@@ -200,7 +205,7 @@ function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group
 
 const readName = (body: DumpReader): bigint => idOf(body.longLength(), body.longLength());
 
-/** 0: never. */
+/** Reads a time in ms, where 0 means never. */
 function readTime(body: DumpReader): number {
   const ms = body.take(8).readBigInt64LE();
   return ms < 0n ? 0 : whole(ms);

@@ -1,7 +1,7 @@
 /**
- * What dumps are made of (dump-format.ts):
+ * Encodes and decodes the primitives of dumps (dump-format.ts):
  *
- *   string := length bytes | 0xC0 int8 | 0xC1 int16 | 0xC2 int32 | 0xC3 packed-length length packed           (the last: LZF)
+ *   string := length bytes | 0xC0 int8 | 0xC1 int16 | 0xC2 int32 | 0xC3 compressed-length length compressed   (the last: LZF)
  *   length := 00xxxxxx | 01xxxxxx xxxxxxxx | 0x80 uint32 | 0x81 uint64                                           (big-endian)
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -9,12 +9,12 @@ import { parseDouble } from '../resp/doubles.js';
 import { BrokenList, type itemsOfListpack } from './packed-lists.js';
 import { finished } from '../exec/pacing.js';
 
-/** What is wrong with a dump; the message goes to the client. */
+/** Reports an invalid dump. The message is sent to the client. */
 export class DumpError extends Error {}
 
 export const badFormat = (): DumpError => new DumpError('ERR Bad data format');
 
-/** A few milliseconds of work. */
+/** The size of a piece: a few milliseconds of work. */
 const UNPACKED_BYTES_A_PIECE = 256 * 1024;
 
 export const INFINITE_SCORES: ReadonlyMap<number, number> = new Map([
@@ -38,11 +38,11 @@ export function inList(list: Uint8Array, itemsOf: typeof itemsOfListpack): reado
 
 interface Packed {
   readonly input: Buffer;
-  /** Of what is in it. */
+  /** The uncompressed length. */
   readonly length: number;
 }
 
-/** Strings one behind the other. Together they are no longer unpacked than `mostBytes`. */
+/** Reads consecutive strings, whose total decompressed size is limited to `mostBytes`. */
 export class DumpReader {
   private readonly bytes: Buffer;
   private readonly mostBytes: number;
@@ -60,7 +60,7 @@ export class DumpReader {
     return length;
   }
 
-  /** A length with all of its 64 bits. */
+  /** Reads a length with its full 64 bits. */
   longLength(): bigint {
     return this.bytes[this.at] === 0x81 ? this.take(9).readBigUInt64BE(1) : BigInt(this.length());
   }
@@ -101,7 +101,7 @@ export class DumpReader {
     return score;
   }
 
-  /** Nothing is behind it. */
+  /** Reads a string that must end the input. */
   last(): Uint8Array {
     const string = this.string();
     this.mustEnd();
@@ -135,7 +135,7 @@ export function lengthBytes(length: number): Uint8Array {
 
 export const lengthOfLength = (length: number): number => (length < 1 << 6 ? 1 : length < 1 << 14 ? 2 : 5);
 
-/** @returns where it ends */
+/** @returns The offset after the length. */
 export function writeLength(target: Uint8Array, at: number, length: number): number {
   if (length < 1 << 6) {
     target[at] = length;
@@ -166,7 +166,10 @@ function readLength(bytes: Buffer, at: number): { readonly length: number; reado
   return { length, next: at + width };
 }
 
-/** LZF: a byte below 32 is followed by one more byte than it says, any other is the beginning of a reference to what was unpacked. */
+/**
+ * Decompresses LZF. A control byte n below 32 is followed by n + 1 literal bytes, and any other begins a
+ * back-reference.
+ */
 export function* unpack({ input, length }: Packed): Generator<undefined, Uint8Array, undefined> {
   const output = length === 0 ? EMPTY_BYTES : new Uint8Array(length);
   let to = 0;

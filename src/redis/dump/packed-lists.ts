@@ -1,13 +1,14 @@
 /**
- * How Redis writes small collections: all items in one packed list, integers as such. Since version 7 that is a listpack, before it was a ziplist. Small sets
- * of integers have a list of their own.
+ * Handles Redis's encodings of small collections, which hold all items in one packed list with integers in binary. That
+ * list is a listpack since Redis 7 and was a ziplist before. Small sets of integers have their own encoding, the
+ * intset.
  */
 import { ByteWriter } from '../../base/byte-writer.js';
 
-/** The bytes of a packed list are not what they should be. */
+/** Reports a malformed packed list. */
 export class BrokenList extends Error {}
 
-/** An item, and where the next one begins. */
+/** An item and the offset of the next one. */
 interface Item {
   readonly value: Uint8Array;
   readonly next: number;
@@ -15,17 +16,32 @@ interface Item {
 
 const END = 0xff;
 
-/** listpack := bytes(4) items(2) (encoding and value, their length backwards)* 0xFF         @throws BrokenList */
+/**
+ * Decodes a listpack.
+ *
+ *   listpack := bytes(4) items(2) (encoding and value, their length backwards)* 0xFF
+ * @throws BrokenList if it is malformed.
+ */
 export function itemsOfListpack(bytes: Buffer): readonly Uint8Array[] {
   return itemsFrom(bytes, 6, listpackItem);
 }
 
-/** ziplist := bytes(4) last(4) items(2) (length of the item before, encoding and value)* 0xFF         @throws BrokenList */
+/**
+ * Decodes a ziplist.
+ *
+ *   ziplist := bytes(4) last(4) items(2) (length of the previous item, encoding and value)* 0xFF
+ * @throws BrokenList if it is malformed.
+ */
 export function itemsOfZiplist(bytes: Buffer): readonly Uint8Array[] {
   return itemsFrom(bytes, 10, ziplistItem);
 }
 
-/** intset := bytes of an item(4) items(4) item*         @throws BrokenList */
+/**
+ * Decodes an intset.
+ *
+ *   intset := bytes per item(4) items(4) item*
+ * @throws BrokenList if it is malformed.
+ */
 export function itemsOfIntset(bytes: Buffer): readonly Uint8Array[] {
   const [width, count] = bytes.length < 8 ? [0, 0] : [bytes.readUInt32LE(0), bytes.readUInt32LE(4)];
   if (![2, 4, 8].includes(width) || bytes.length !== 8 + width * count) throw new BrokenList();
@@ -64,12 +80,12 @@ function listpackItem(bytes: Buffer, at: number): Item {
   return { value: item.value, next: item.next + backLengthBytes(length) - (isShortForm ? 1 : 0) };
 }
 
-/** As Redis 7 counts them, whose form is written. */
+/** Returns the size of an item's back-length as Redis 7 computes it, since its encoding is the one written. */
 function backLengthBytes(length: number): number {
   return length < 1 << 7 ? 1 : length < (1 << 14) - 1 ? 2 : length < (1 << 21) - 1 ? 3 : 4;
 }
 
-/** The inverse of `itemsOfListpack`. Integers have 64 bits with a sign. */
+/** Encodes a listpack, the inverse of `itemsOfListpack`. Integers are signed and have 64 bits. */
 export function encodeListpack(items: readonly (Uint8Array | bigint)[]): Uint8Array {
   // The highest count says that they have to be counted.
   const count = Math.min(items.length, 0xffff);

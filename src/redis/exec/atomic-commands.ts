@@ -1,4 +1,4 @@
-/** Commands of which some decide by what they read, carried out all at once where their keys are: on the node that leads them. */
+/** Atomically executes a list of commands, of which some depend on what they read, on the node that owns their keys. */
 import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -14,8 +14,8 @@ interface Commands extends Omit<CommandList, 'protocol'> {
 }
 
 /**
- * @param ask when their turn has come
- * @param keys all that the commands name and that are watched: one at least, and together
+ * @param ask Sends the request, once the commands have passed the connection's ordering.
+ * @param keys All keys that the commands name or that are watched: at least one, and all in the same hash slot.
  */
 export async function executeAtomically(
   { protocol }: Pick<RedisClient, 'protocol'>,
@@ -28,7 +28,10 @@ export async function executeAtomically(
   return (await askCommands(ask, routingKeys(keys), { program, readsOnly }, retries)).replies;
 }
 
-/** The same of commands that are encoded already. Also returns the delivery limit that cut one of them short, or Infinity. */
+/**
+ * Works like `executeAtomically`, for commands that are already encoded. Also returns the delivery limit that cut one
+ * of them short, or Infinity.
+ */
 export async function askCommands(
   ask: Ask,
   keys: readonly Uint8Array[],

@@ -1,4 +1,7 @@
-/** What is known of a command of the Redis protocol without a client: enough to keep it in a transaction, and to carry it out where its keys are. */
+/**
+ * Describes a Redis command independently of any client: enough to queue it in a transaction and to execute it on the
+ * node that owns its keys.
+ */
 import type { CommandHandler, HandlerContext, Plan } from './plan.js';
 
 export type CommandGroup =
@@ -15,7 +18,7 @@ export type CommandGroup =
   | 'scripting'
   | 'cluster'
   | 'pubsub';
-/** As COMMAND names them. */
+/** The command flags, as COMMAND names them. */
 export type CommandFlag =
   | 'readonly'
   | 'write'
@@ -32,34 +35,43 @@ export type CommandFlag =
   | 'movablekeys';
 
 export interface CommandFacts {
-  /** Lower case. */
+  /** The name in lower case. */
   readonly name: string;
-  /** Words of a request, the name included; negative: at least so many. */
+  /** The number of arguments including the name. A negative number is a minimum. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
-  /** Where keys are among the words: the first, the last (negative: from the end) and the step; all 0 without keys. */
+  /**
+   * The positions of the keys among the arguments: first, last (negative counts from the end) and step. All are 0 if
+   * there are no keys.
+   */
   readonly keys: readonly [first: number, last: number, step: number];
-  /** Others, whose places differ from request to request. @param args without the name */
+  /**
+   * Returns the positions of further keys, which vary between requests.
+   * @param args The arguments without the name.
+   */
   readonly findKeys?: (args: readonly Buffer[]) => CommandFacts['keys'];
   readonly group: CommandGroup;
-  /** The version of Redis that had it first. */
+  /** The Redis version that introduced the command. */
   readonly since: string;
-  /** What follows the name. */
+  /** The syntax of the arguments after the name. */
   readonly usage: string;
   readonly summary: string;
-  /** Nothing behind it on the connection begins before it is answered. */
+  /** If set, no later command on the connection starts until this one has replied. */
   readonly isBarrier?: true;
-  /** Of commands about single keys, which can be a part of a transaction. May throw a CommandError. */
+  /** Builds the plan of a command on individual keys, which can be part of a transaction. May throw a CommandError. */
   readonly plan?: ((args: readonly Buffer[]) => Plan) | undefined;
-  /** Of commands about single keys that have no plan: how they go where their keys are at hand, in scripts and transactions. */
+  /**
+   * For a command on individual keys that has no plan: its handler, which runs on the node that owns the keys, in
+   * scripts and transactions.
+   */
   readonly handler?: (args: readonly Buffer[], context: HandlerContext) => CommandHandler;
   /**
-   * Marks a consumer command, whose course asks the delivery quota. Where the whole result cannot be atomic, `upToCount` returns fewer
-   * elements, and `wholeCount` takes the rest in further steps.
+   * Marks a consumer command, whose handler uses the delivery quota. If the whole result cannot be atomic, `upToCount`
+   * returns fewer elements, and `wholeCount` takes the rest in further steps.
    */
   readonly delivers?: 'upToCount' | 'wholeCount';
-  /** Whether it reads keys whose names it builds from a pattern. May throw a CommandError. */
+  /** Returns whether the command reads keys whose names it builds from a pattern. May throw a CommandError. */
   readonly buildsKeys?: (args: readonly Buffer[]) => boolean;
-  /** Of one with a course that is about other keys than those among its words. */
+  /** Returns the keys of a command whose handler uses other keys than those among its arguments. */
   readonly keysOf?: (args: readonly Buffer[]) => readonly Buffer[];
 }

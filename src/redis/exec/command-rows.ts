@@ -1,8 +1,8 @@
-/** How COMMAND and ACL tell of a command: its categories, where its keys are, its subcommands. */
+/** Describes a command for COMMAND and ACL: its categories, key positions and subcommands. */
 import type { Command, CommandGroup } from './command.js';
 import type { Reply } from '../resp/replies.js';
 
-/** Those of Redis that have commands here, in its order. */
+/** The Redis ACL categories that have commands here, in Redis's order. */
 export const CATEGORIES = [
   'keyspace',
   'read',
@@ -38,7 +38,7 @@ const BY_GROUP: Readonly<Partial<Record<CommandGroup, Category>>> = {
 };
 const OF_KEYS: readonly CommandGroup[] = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'generic'];
 const DANGEROUS: readonly string[] = ['keys', 'flushdb', 'flushall', 'restore', 'info'];
-/** Whose subcommands have categories of their own. */
+/** The commands whose subcommands have their own categories. */
 const CONTAINERS: readonly string[] = ['client', 'object', 'script'];
 
 export function categoriesOf({ name, group, flags }: Command): readonly Category[] {
@@ -55,7 +55,10 @@ export function categoriesOf({ name, group, flags }: Command): readonly Category
 const map = (entries: Readonly<Record<string, Reply>>): Reply => ({ type: 'map', entries: Object.entries(entries) });
 const status = (text: string): Reply => ({ type: 'status', text });
 
-/** Where clients find the keys. What becomes of them is told as broadly as Redis does where it depends on the arguments. */
+/**
+ * Returns a command's key specifications. The access flags are as broad as those that Redis gives when access depends
+ * on the arguments.
+ */
 export function keySpecifications({ keys, findKeys, flags, group }: Command): Reply {
   const [first, last, step] = keys;
   const access = flags.includes('readonly') ? ['RO', 'access'] : ['RW', 'access', 'update'];
@@ -80,7 +83,7 @@ export function keySpecifications({ keys, findKeys, flags, group }: Command): Re
   return specifications;
 }
 
-/** "GET [count] | LEN": at bars that stand in no brackets. */
+/** Splits a usage string such as "GET [count] | LEN" at the bars outside brackets. */
 function subcommandsOf(usage: string): readonly string[] {
   const inner = /^\[(.*)\]$/.exec(usage)?.[1] ?? usage;
   const parts = [''];
@@ -94,7 +97,7 @@ function subcommandsOf(usage: string): readonly string[] {
   return parts.map((part) => part.trim());
 }
 
-/** What `NAME HELP` is answered with. */
+/** Returns the reply to `NAME HELP`. */
 export function helpOf({ name, usage, summary }: Command): Reply {
   const title = `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
   return [title, ...subcommandsOf(usage), 'HELP', `    ${summary}.`].map(status);

@@ -1,4 +1,4 @@
-/** What a command of the Redis protocol is made of, and how its arguments are read. */
+/** Defines a Redis command, and the functions that parse its arguments. */
 import { LIMITS } from '../../base/limits.js';
 import type { Ask } from '../../service/ask.js';
 import type { Role } from '../../cluster/users/users.js';
@@ -13,16 +13,23 @@ import type { SlotOwners } from '../server/slot-owners.js';
 export type { CommandFlag, CommandGroup };
 
 export interface Command extends CommandFacts {
-  /** @param args without the name. May throw or reject with a CommandError or a DcacheError. Left out: the plan is all there is to it. */
+  /**
+   * Runs the command. It may throw or reject with a CommandError or a DcacheError. If omitted, the command runs by its
+   * plan.
+   * @param args The arguments without the name.
+   */
   readonly run?: (client: RedisClient, args: readonly Buffer[]) => Reply | Promise<Reply>;
-  /** Of one with a course that is too much for one step: comes to the same in several, if its words allow that. */
+  /**
+   * For a command whose handler is too large for one step: reaches the same result in several, if its arguments allow
+   * that.
+   */
   readonly inSteps?: {
     readonly suits: (args: readonly Buffer[]) => boolean;
     readonly run: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply>;
   };
 }
 
-/** Refused before anything was done, in Redis' words. */
+/** An error with Redis's message text, raised before the command has had any effect. */
 export class CommandError extends Error {}
 
 export const NO_KEYS: Command['keys'] = [0, 0, 0];
@@ -32,7 +39,7 @@ export const ALL_KEYS: Command['keys'] = [1, -1, 1];
 const NOT_AN_INTEGER = 'ERR value is not an integer or out of range';
 export const MAX_INT64 = 2n ** 63n - 1n;
 
-/** @param problem if Redis names one */
+/** @param problem The detail, if Redis gives one. */
 export function syntaxError(problem?: string): CommandError {
   return new CommandError(`ERR syntax error${problem === undefined ? '' : `, ${problem}`}`);
 }
@@ -43,49 +50,55 @@ export function wrongType(): CommandError {
   return new CommandError(WRONG_TYPE);
 }
 
-/** How keys come into one slot. @param isCluster at the port for cluster clients: they have database 0 alone */
+/**
+ * Returns advice on how to put keys in the same hash slot.
+ * @param isCluster Whether this is the Redis Cluster port, whose clients have only database 0.
+ */
 export function waysTogether(isCluster: boolean): string {
   const braces = 'give them a common hash tag, like {cart:7}items and {cart:7}total';
   return isCluster ? braces : `${braces}, or use one of the databases 8 to 15, whose keys are all in one slot`;
 }
 
-/** @param owners of slots, at the port for cluster clients */
+/** @param owners The slot owners, on the Redis Cluster port. */
 export function crossSlot(owners: SlotOwners | undefined): CommandError {
   const wayOut = waysTogether(owners !== undefined);
   return new CommandError(`CROSSSLOT Keys in request don't hash to the same slot: ${wayOut}`);
 }
 
-/** A time that is given, as far as the store keeps it; one before 1970 is as long over. */
+/**
+ * Clamps an absolute expiry time to the store's range. A time before the Unix epoch becomes 0, which is equally in the
+ * past.
+ */
 export function endOf(ms: bigint): number {
   return Math.min(Math.max(Number(ms), 0), MAX_48_BITS);
 }
 
-/** A time to live of `ms`, which is positive. One that is longer than the store takes as a duration is given as a time. */
+/** Returns a TTL of `ms`, which must be positive. A TTL above the store's maximum duration becomes an absolute time. */
 export function lifetimeAfter(ms: bigint): Lifetime {
   if (ms <= LIMITS.maxTtlMs) return { type: 'ttl', ttlMs: Number(ms) };
   return { type: 'until', atMs: endOf(BigInt(Date.now()) + ms) };
 }
 
-/** The argument at `index`; arity has seen to it that it is there. */
+/** Returns the argument at `index`, whose presence the arity check has ensured. */
 export function arg(args: readonly Buffer[], index: number): Buffer {
   const found = args[index];
   if (found === undefined) throw syntaxError();
   return found;
 }
 
-/** In lower case: options and names of subcommands. */
+/** Returns an argument in lower case, for options and subcommand names. */
 export function word(args: readonly Buffer[], index: number): string {
   return textOf(arg(args, index)).toLowerCase();
 }
 
-/** How many of something. */
+/** Parses a non-negative count. */
 export function positive(bytes: Buffer): number {
   const text = textOf(bytes);
   if (/^(?:0|[1-9]\d{0,17})$/.test(text)) return Number(text);
   throw new CommandError('ERR value is out of range, must be positive');
 }
 
-/** @throws CommandError for what is not a 64-bit integer as Redis writes them. */
+/** @throws CommandError unless the bytes are a 64-bit integer in Redis's canonical form. */
 export function int64(bytes: Buffer): bigint {
   const text = textOf(bytes);
   if (!/^(?:0|-?[1-9]\d{0,18})$/.test(text)) throw new CommandError(NOT_AN_INTEGER);
@@ -94,14 +107,14 @@ export function int64(bytes: Buffer): bigint {
   return value;
 }
 
-/** As `int64`, rounded where a double is not exact. */
+/** Works like `int64`, but rounds values that a double cannot represent exactly. */
 export function integer(bytes: Buffer): number {
   const text = textOf(bytes);
   if (/^(?:0|-?[1-9]\d{0,14})$/.test(text)) return Number(text);
   return Number(int64(bytes));
 }
 
-/** @param problem what is told of anything else than an integer from `least` on */
+/** @param problem The error message for anything but an integer of at least `least`. */
 export function integerFrom(least: number, bytes: Buffer, problem: string): number {
   const text = textOf(bytes);
   const value = /^(?:0|-?[1-9]\d{0,18})$/.test(text) ? Number(text) : NaN;
@@ -109,7 +122,10 @@ export function integerFrom(least: number, bytes: Buffer, problem: string): numb
   throw new CommandError(`ERR ${problem}`);
 }
 
-/** Behind the key of HRANDFIELD and ZRANDMEMBER. Negative: members may come several times. @param option what asks for their values as well */
+/**
+ * Parses the arguments after the key of HRANDFIELD and ZRANDMEMBER. A negative count allows repeats.
+ * @param option The option that also requests the values.
+ */
 export function randomCount(
   args: readonly Buffer[],
   option: string,
@@ -126,7 +142,7 @@ export function randomCount(
   return { count: Number(count), withValues };
 }
 
-/** `findKeys` of commands whose keys are behind their number, which is at `index`. */
+/** Returns `findKeys` for commands whose keys follow `numkeys`, which is at `index`. */
 export const keysBehind =
   (index: number) =>
   (args: readonly Buffer[]): Command['keys'] => {
@@ -135,28 +151,37 @@ export const keysBehind =
     return areThere ? [index + 2, index + 1 + count, 1] : NO_KEYS;
   };
 
-/** Which role a command needs. What it may do to which keys is looked at with the requests that it makes. Undefined: whoever is not known yet may say it, too. */
+/**
+ * Returns the role that a command requires, or undefined if unauthenticated clients may run it. Access to individual
+ * keys is checked on the requests that it makes.
+ */
 export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
   if (flags.includes('no_auth')) return undefined;
   if (flags.includes('admin')) return 'admin';
   return flags.includes('write') ? 'write' : 'read';
 }
 
-/** Whether it can be carried out by asking for one key after the other: it only reads, or all that it writes is one new collection. */
+/**
+ * Returns whether a command can run by requesting its keys one after another: it only reads, or writes nothing but one
+ * new collection.
+ */
 export function usesScatterGather(command: Command | undefined): boolean {
   if (command?.handler === undefined) return false;
   return !command.flags.includes('write') || command.name === 'sort' || /^[sz]\w+store$/.test(command.name);
 }
 
 /**
- * Whether it can run in turns as a long script does. All that changes such a collection waits for it then; a change of a set or a hash would make it begin
- * anew each time.
+ * Returns whether a command can be time-sliced like a long script. All writes to such a collection then wait for it,
+ * whereas each write to a set or hash would restart it.
  */
 export function isTimeSliced(command: Command | undefined): boolean {
   return command?.handler !== undefined && ['list', 'zset', 'stream'].includes(command.group);
 }
 
-/** Also where its later keys would be overtaken by what comes behind it. */
+/**
+ * Returns whether a command must be a barrier. That includes one with so many keys that following commands would
+ * overtake the later ones.
+ */
 export function mustBeBarrier(command: CommandFacts, args: readonly Buffer[]): boolean {
   return command.isBarrier === true || args.length > LIMITS.maxRequestsPerRedisConnection;
 }

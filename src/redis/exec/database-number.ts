@@ -1,4 +1,4 @@
-/** The numbers by which clients choose databases (store/databases.ts). */
+/** Parses the numbers by which clients select databases (store/databases.ts). */
 import { DATABASES } from '../../store/databases.js';
 import { CommandError, integer } from './command.js';
 import type { RedisNode } from '../server/redis-client.js';
@@ -6,21 +6,27 @@ import type { RedisNode } from '../server/redis-client.js';
 export const NOT_YET =
   'databases other than 0 need release 0.3.0 on all nodes: dcache cluster status lists the older nodes';
 
-/** @throws CommandError */
+/** @throws CommandError if the number is invalid or out of range. */
 export function databaseNumber(bytes: Buffer): number {
   const number = integer(bytes);
   if (number < 0 || number >= DATABASES) throw new CommandError('ERR DB index is out of range');
   return number;
 }
 
-/** @param refusal what clients of Redis Cluster are told, who have database 0 alone. @throws CommandError */
+/**
+ * @param refusal The error for Redis Cluster clients, which have only database 0.
+ * @throws CommandError if the database is not available.
+ */
 export function requireDatabase({ owners, service }: RedisNode, database: number, refusal: string): void {
   if (database === 0) return;
   if (owners !== undefined) throw new CommandError(`ERR ${refusal} in cluster mode`);
   if (!service.hasDatabases) throw new CommandError(`ERR ${NOT_YET}`);
 }
 
-/** The database of what follows a SELECT in a transaction. One that is refused changes nothing, as EXEC will tell. */
+/**
+ * Returns the database of the commands after a SELECT in a transaction. A refused SELECT changes nothing, and EXEC
+ * reports its error.
+ */
 export function databaseBehind(node: RedisNode, before: number, [index]: readonly Buffer[]): number {
   try {
     const database = index === undefined ? before : databaseNumber(index);

@@ -1,14 +1,18 @@
 /**
- * Counts the elements that consumer commands (LPOP with a count, XREADGROUP and their kin) hand out during one program, and limits them
- * when the program is retried because its effects did not fit one log entry or the free memory (program-retries.ts).
+ * Counts the elements that consumer commands (LPOP with a count, XREADGROUP and similar) deliver during one program. It
+ * limits them when the program is retried because its effects did not fit in one log entry or in the free memory
+ * (program-retries.ts).
  */
 import { LIMITS } from '../../base/limits.js';
 
-/** The program hands out more than can be atomic. It is stopped without any effect, and a script cannot catch this. */
+/**
+ * Signals that the program delivers more than can be atomic. It is stopped without any effect, and a script cannot
+ * catch this.
+ */
 export class DeliveryTooLarge extends Error {}
 
 export class DeliveryQuota {
-  /** The most elements that one command may hand out from one key. */
+  /** The most elements that one command may deliver from one key. */
   readonly limit: number;
   /** Whether a command was granted fewer elements than it wanted. */
   isReached = false;
@@ -22,9 +26,9 @@ export class DeliveryQuota {
   }
 
   /**
-   * Returns how many elements the command may hand out.
-   * @param wanted the smaller of the requested count and the number available
-   * @throws DeliveryTooLarge
+   * Returns how many elements the command may deliver.
+   * @param wanted The smaller of the requested count and the number available.
+   * @throws DeliveryTooLarge if the grant exceeds the maximum for an atomic delivery.
    */
   grant(wanted: number): number {
     const granted = Math.min(wanted, this.limit);
@@ -34,7 +38,7 @@ export class DeliveryQuota {
     return granted;
   }
 
-  /** @throws DeliveryTooLarge */
+  /** @throws DeliveryTooLarge if the replies exceed the maximum size for an atomic delivery. */
   onDelivered(bytes: number): void {
     this.bytes += bytes;
     if (this.bytes > LIMITS.maxDeliveredBytes) throw new DeliveryTooLarge();

@@ -1,4 +1,4 @@
-/** Which command a request is, and whether its client may have it carried out here and now. */
+/** Looks up the command of a request, and checks whether its client may run it on this node now. */
 import { LIMITS } from '../../base/limits.js';
 import { unsupportedReason } from '../commands/unsupported-commands.js';
 import { type Command, CommandError, roleOf } from './command.js';
@@ -8,14 +8,17 @@ import type { RedisClient } from '../server/redis-client.js';
 import type { Reply } from '../resp/replies.js';
 import type { RedisRequest } from '../resp/request-parser.js';
 
-/** The older protocol cannot tell replies from messages. */
+/** The commands allowed while subscribed in RESP2, which cannot distinguish replies from messages. */
 const WHILE_LISTENING = new Set(
   'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ping quit reset'.split(' '),
 );
 
 const NOT_A_DATA_PORT = 'this is the Sentinel port: SENTINEL MASTERS lists the addresses that serve data';
 
-/** Undefined: the connection has to end, as where Redis deletes a user. Clients say who they are with the next one. */
+/**
+ * Returns the command or the error that refuses it. Undefined means that the connection must be closed, as when Redis
+ * deletes a user; the client authenticates again when it reconnects.
+ */
 export function findCommand(
   commands: ReadonlyMap<string, Command>,
   client: RedisClient,
@@ -59,7 +62,10 @@ export function findCommand(
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
 }
 
-/** As in Redis, PING reports the loading, which is how scripts wait for it. EXEC has to end its transaction in any case. */
+/**
+ * Returns whether a command may run while the node is loading. As in Redis, PING reports the loading, which is how
+ * scripts wait for it. EXEC must end its transaction in any case.
+ */
 function runsWhileLoading({ name, flags }: Command): boolean {
   return name === 'exec' || (name !== 'ping' && flags.includes('loading'));
 }
@@ -67,14 +73,18 @@ function runsWhileLoading({ name, flags }: Command): boolean {
 const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall flushdb move copy'.split(' '));
 
 /**
- * Whether what the command does depends on the version of the cluster or on its users, which a node that has just started does not know yet. It
- * would run a script as for the first release, up to the first key that it builds, and leave half a job behind.
+ * Returns whether the command depends on the cluster version or the users, which a node that has just started does not
+ * know yet. Such a node would run a script as in the first release, fail at the first key that the script builds, and
+ * leave a job half done.
  */
 export function comesTooEarly({ authContext }: RedisClient, { name }: Command): boolean {
   return authContext.mustWait && BY_CLUSTER.has(name);
 }
 
-/** A client whose SELECT is refused goes on in another database: so where the node stays behind, the connection ends instead. */
+/**
+ * Runs a command once the node has caught up. If the node stays behind, the connection is closed instead, because a
+ * client whose SELECT is refused would continue in the wrong database.
+ */
 export async function onceCaughtUp(client: RedisClient, run: () => Reply | Promise<Reply>): Promise<Reply> {
   const { service } = client.node;
   try {

@@ -1,4 +1,7 @@
-/** Which words of a request are keys, and what the store knows them by in the database of a connection (store/databases.ts). */
+/**
+ * Finds the keys among a request's arguments, and converts them to the store's form for the connection's database
+ * (store/databases.ts).
+ */
 import { markOf } from '../../store/databases.js';
 import type { CommandFacts } from './command-facts.js';
 import { mapPaced, type Paced } from './pacing.js';
@@ -12,13 +15,13 @@ function keyPredicateOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[
     });
 }
 
-/** The keys among the words that follow a command's name. */
+/** Returns the keys among the arguments after a command's name. */
 export function keysAmong(command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
   const isKey = keyPredicateOf(command, args);
   return args.filter((_, place) => isKey(place));
 }
 
-/** The words that follow a command's name, with keys as the store has them. */
+/** Returns the arguments after a command's name, with the keys in the store's form. */
 export function inDatabase(database: number, command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
   return database === 0 ? args : args.map(marking(database, command, args));
 }
@@ -33,7 +36,7 @@ export function* inDatabasePaced(
   return yield* mapPaced(args.entries(), ([place, word]) => marked(word, place));
 }
 
-/** An empty key stays empty: it is refused. */
+/** Returns a function that adds the database marker to keys. An empty key stays empty, so that it is refused. */
 function marking(
   database: number,
   command: CommandFacts,

@@ -1,11 +1,11 @@
-/** Commands with several keys: each key is a request of its own, and many go side by side. */
+/** Runs multi-key commands as one request per key, many of them concurrently. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { Pace } from './pacing.js';
 
 /**
- * Results in the order of `items`. Waits for all, then rejects with the first failure if there was one. @param drop lets go of what a result
- * holds that nobody will see
+ * Returns the results in the order of `items`. Waits for all of them, and then rejects with the first failure, if any.
+ * @param drop Releases what a discarded result holds.
  */
 export async function forEachKey<Item, Result>(
   items: readonly Item[],
@@ -18,7 +18,7 @@ export async function forEachKey<Item, Result>(
   throw failures[0];
 }
 
-/** As `forEachKey`, for writes: where some keys are written and others are not, the outcome is unknown to whoever asked for all. */
+/** Works like `forEachKey`, for writes. If only some keys are written, the outcome of the whole call is unknown. */
 export async function writeEachKey<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
@@ -37,7 +37,7 @@ export function partlyWritten(left: number, all: number, cause: DcacheError): Dc
   });
 }
 
-/** As many at a time as a connection may have under way; nothing more is begun after a failure. */
+/** Runs as many items at a time as a connection may have in flight, and starts no more after a failure. */
 async function settleEach<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,

@@ -1,6 +1,7 @@
 /**
- * The requests of one connection whose client counts on their order, as Redis' clients do: for each key they take effect in the order in
- * which they were made, whatever waits or is tried again inside of the node. Those for different keys go side by side.
+ * Orders the requests of one connection whose client relies on their order, as Redis clients do. Requests for the same
+ * key take effect in the order in which they were made, whatever waits or is retried inside the node. Requests for
+ * different keys run concurrently.
  */
 import { PendingRequest } from '../../actors/data/pending-request.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
@@ -10,14 +11,14 @@ import type { AuthContext } from '../../service/access.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { answerForUnstorable } from './unstorable-keys.js';
 
-/** A request that has its turn with its key. */
+/** A request that is ordered by its key. */
 export abstract class InOrder extends PendingRequest {
-  /** From when it has one. */
+  /** Set once the request has entered the ordering. */
   order: KeyOrder | undefined;
   hash = 0;
   touch: Touch = 'reads';
 
-  /** The request is answered. */
+  /** Called with the request's reply. */
   abstract onAnswer(answer: KvAnswer): void;
   protected abstract onRefusal(error: DcacheError): void;
 
@@ -47,7 +48,7 @@ export abstract class InOrder extends PendingRequest {
     this.onRefusal(error);
   }
 
-  /** What has waited for it begins when the store has done what it is at. */
+  /** Requests that waited for this one start after the store has finished its current work. */
   private leave(): void {
     const { order, hash, touch, isPlaced } = this;
     if (order === undefined) return;
@@ -56,7 +57,7 @@ export abstract class InOrder extends PendingRequest {
   }
 }
 
-/** Asks for a promise. */
+/** An ordered request that settles a promise. */
 class Awaited extends InOrder {
   readonly onAnswer: (answer: KvAnswer) => void;
   protected readonly onRefusal: (error: DcacheError) => void;
@@ -68,7 +69,7 @@ class Awaited extends InOrder {
   }
 }
 
-/** In place of the hash of a key. */
+/** Stands for all keys in place of a key's hash. */
 const ALL_KEYS = -1;
 /** A request with more distinct keys waits for all earlier requests instead, because KeyOrder searches its keys linearly. */
 const MAX_ORDERED_KEYS = 256;
@@ -77,7 +78,7 @@ export class OrderedRequests {
   private readonly service: RpcServer;
   private readonly authContext: AuthContext;
   private readonly order = new KeyOrder();
-  /** By the hash of a key, or ALL_KEYS: work that has not begun, and behind which nothing waits. */
+  /** Work that has not started and has nothing queued behind it, by key hash or ALL_KEYS. */
   private readonly gatherings = new Map<number, unknown>();
 
   constructor(service: RpcServer, authContext: AuthContext) {
@@ -85,7 +86,10 @@ export class OrderedRequests {
     this.authContext = authContext;
   }
 
-  /** Orders a request that names one key. @param caller asks for this alone */
+  /**
+   * Orders a request that names one key.
+   * @param caller Must be used for this request only.
+   */
   ask(request: KeyRequest, caller: InOrder): void {
     if (!isStorableKey(request.key)) return caller.answerUnstorable(request);
     const { service, authContext, order } = this;
@@ -113,7 +117,7 @@ export class OrderedRequests {
     return new Promise((resolve, reject) => this.ask(request, new Awaited(resolve, reject)));
   }
 
-  /** Several requests for one key as if they were one write. */
+  /** Runs several requests for one key as if they were one write. */
   change<Result>(key: Uint8Array, work: (ask: Ask) => Promise<Result>): Promise<Result> {
     return this.changeAll([key], work);
   }
@@ -132,7 +136,7 @@ export class OrderedRequests {
     });
   }
 
-  /** Work that concerns all keys: behind everything that came before it, ahead of everything that comes later. */
+  /** Runs work that concerns all keys as a barrier: after all earlier requests and before all later ones. */
   alone<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
     if (this.gatherings.size > 0) this.gatherings.clear();
     return new Promise((resolve, reject) => {
@@ -145,8 +149,9 @@ export class OrderedRequests {
   }
 
   /**
-   * As `change`, or as `alone` without a key, of work that takes in more of its kind until it begins. Without a key that is not before all that has come with it is read.
-   * @param gathering what `gatheringFor` gives meanwhile
+   * Works like `change`, or like `alone` without a key, for work that batches more of its kind until it starts. Without
+   * a key, it starts only after all input that arrived with it has been read.
+   * @param gathering The batch, which `gatheringFor` returns in the meantime.
    */
   gather(key: Uint8Array | undefined, gathering: unknown, work: (ask: Ask) => Promise<void>): Promise<void> {
     const hash = key === undefined ? ALL_KEYS : keyHash(key);
@@ -162,7 +167,7 @@ export class OrderedRequests {
     return done;
   }
 
-  /** What something for that key, or for all keys, would stand right behind. */
+  /** Returns the open batch that a request for this key, or for all keys, would directly follow. */
   gatheringFor(key: Uint8Array | undefined): unknown {
     return this.gatherings.get(ALL_KEYS) ?? (key && this.gatherings.get(keyHash(key)));
   }
@@ -188,43 +193,47 @@ interface Waiting {
 }
 
 /**
- * The order of one connection's work, key by key: what touches a key begins when it can no longer be seen or overtaken by what came
- * before it. Reads of a key go together, and so does what concerns different keys; what concerns all keys goes alone.
+ * Orders one connection's work key by key. Work on a key starts once earlier work can no longer observe or overtake it.
+ * Reads of a key run concurrently, as does work on different keys; work on all keys runs alone.
  *
- * A write need not be answered for that. Once it is *placed* (its change is in the primary's log behind all earlier ones) whatever is
- * decided later comes after it, at this primary and at every later one.
+ * A write need not have replied for that. Once it is *placed* (its change is in the primary's log after all earlier
+ * ones), everything decided later comes after it, on this primary and on every later one.
  *
- * Most keys are touched by one request at a time, and are remembered in arrays of numbers: a Map of objects that come and go would keep
- * dead requests alive until all memory is collected.
+ * Most keys have only one request at a time, and are tracked in arrays of numbers: a Map of short-lived objects would
+ * keep dead requests alive until a full garbage collection.
  */
 export class KeyOrder {
   /**
-   * Keys that are touched now, by hash (two that share one wait for each other without need), and what is under way there: so many
-   * reads, or WRITTEN for a write that is not placed yet, or 0 for writes that are.
+   * The hashes of the keys in use (keys that share a hash wait for each other needlessly). `touches` holds what is in
+   * flight for each: a number of reads, WRITTEN for a write whose order is not fixed yet, or 0 for writes whose order
+   * is.
    */
   private readonly hashes: number[] = [];
   private readonly touches: number[] = [];
-  /** Begun and not over, of each. */
+  /** The number of started and unfinished requests for each hash. */
   private readonly open: number[] = [];
   private readonly waiting = new Map<number, Waiting[]>();
   private inProgress = 0;
   private isBarrier = false;
-  /** What concerns all keys, and everything behind it. */
+  /** The barriers, which affect all keys, and everything queued behind them. */
   private readonly gate: { readonly isAlone: boolean; readonly begin: () => void }[] = [];
-  /** The hash of which what has waited is being begun, further down the stack: what begins may be placed at once. */
+  /**
+   * The hashes whose waiting requests are being started by a caller on the stack. A request that starts may have its
+   * order fixed synchronously.
+   */
   private readonly going = new Set<number>();
 
-  /** Whether anything has to wait now. */
+  /** Whether any request is waiting. */
   get isWaitedFor(): boolean {
     return this.waiting.size > 0 || this.gate.length > 0;
   }
 
-  /** Whether a read that is over before anything else begins is in order now. */
+  /** Returns whether a read that completes before anything else starts may run now. */
   mayUseFastGet(hash: number): boolean {
     return this.mayEnter(hash, 'reads');
   }
 
-  /** As `enter`, if it may begin now; false if it has to wait. */
+  /** Works like `enter` if the request may start now. Returns false if it would have to wait. */
   enterImmediately(hash: number, touch: Touch): boolean {
     if (!this.mayEnter(hash, touch)) return false;
     this.inProgress++;
@@ -232,7 +241,10 @@ export class KeyOrder {
     return true;
   }
 
-  /** Calls `begin`, perhaps at once; to be followed by `placed` or `over` of the same key, and by `over` in any case. */
+  /**
+   * Calls `begin`, possibly immediately. The caller may then call `placed` for the same key, and must always call
+   * `over`.
+   */
   enter(hash: number, touch: Touch, begin: () => void): void {
     if (this.isBarrier || this.gate.length > 0) {
       this.gate.push({ isAlone: false, begin: () => this.join(hash, touch, begin) });
@@ -255,14 +267,14 @@ export class KeyOrder {
     for (const hash of hashes) this.over(hash, 'writes', false);
   }
 
-  /** The write that began last on that key is placed. */
+  /** Records that the most recently started write to that key is placed. */
   placed(hash: number): void {
     const at = this.hashes.indexOf(hash);
     if (at >= 0) this.touches[at] = 0;
     if (this.waiting.size > 0) this.go(hash);
   }
 
-  /** @param wasPlaced `placed` has been called for it */
+  /** @param wasPlaced Whether `placed` was called for the request. */
   over(hash: number, touch: Touch, wasPlaced: boolean): void {
     this.inProgress--;
     const at = this.hashes.indexOf(hash);
@@ -275,7 +287,7 @@ export class KeyOrder {
     if (this.gate.length > 0) this.openGate();
   }
 
-  /** Calls `begin` when nothing is under way; nothing else begins until `aloneOver`. */
+  /** Calls `begin` when nothing is in flight. Nothing else starts until `aloneOver` is called. */
   enterAsBarrier(begin: () => void): void {
     this.gate.push({ isAlone: true, begin });
     this.openGate();
@@ -333,7 +345,7 @@ export class KeyOrder {
     this.touches[at] = touch === 'reads' ? (this.touches[at] ?? 0) + 1 : WRITTEN;
   }
 
-  /** The last one takes its place. */
+  /** Removes the entry by moving the last one into its position. */
   private forget(at: number): void {
     const [hash = 0, touch = 0, open = 0] = [this.hashes.pop(), this.touches.pop(), this.open.pop()];
     if (at === this.hashes.length) return;
@@ -355,7 +367,7 @@ export class KeyOrder {
 
 const WRITTEN = -1;
 
-/** FNV-1a over the key's bytes. */
+/** Hashes a key's bytes with FNV-1a. */
 function keyHash(key: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] ?? 0), 0x01000193);

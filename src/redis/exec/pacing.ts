@@ -1,16 +1,16 @@
 /**
- * Work on very many items that says now and then where others may have their turn. Who has to do it in one step goes on at once; what is about few items
- * never pauses.
+ * Paces work on very many items by marking points at which it can yield to other work. A caller that must run
+ * atomically resumes immediately, and work on few items never pauses.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 
-/** It yields where it may be interrupted. */
+/** A generator that yields wherever it may be interrupted. */
 export type Paced<Result> = Generator<undefined, Result, unknown>;
 
-/** Between two pauses: a millisecond or two of work, of code that is not compiled yet as well. */
+/** The number of items between two pauses: a millisecond or two of work, even before the code is JIT-compiled. */
 export const ITEMS_A_PIECE = 2_000;
 const TURN_MS = 4;
-/** More than a command that has another way goes through in one step (scripts/script-runner.ts). */
+/** More items than a command with a non-atomic fallback processes in one step (scripts/script-runner.ts). */
 const MANY_ITEMS = 30_000;
 
 export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) => unknown): Paced<void> {
@@ -21,7 +21,10 @@ export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) =>
   }
 }
 
-/** Pauses as work on so many items would, before any is done: who can do it in several steps instead gives up at no cost. */
+/**
+ * Pauses as often as work on this many items would, before any is done, so that a caller with a multi-step fallback can
+ * give up at no cost.
+ */
 export function* announce(items: number): Paced<void> {
   if (items < MANY_ITEMS) return;
   for (let left = items; left > 0; left -= ITEMS_A_PIECE) yield;
@@ -39,7 +42,7 @@ export function* filterPaced<Item>(items: Iterable<Item>, stays: (item: Item) =>
   return kept;
 }
 
-/** Equal ones keep their order. A merge sort. */
+/** Sorts with a stable merge sort. */
 export function* sortPaced<Item>(items: readonly Item[], compare: (a: Item, b: Item) => number): Paced<Item[]> {
   if (items.length <= ITEMS_A_PIECE) return items.toSorted(compare);
   const half = items.length >> 1;
@@ -56,18 +59,18 @@ export function* sortPaced<Item>(items: readonly Item[], compare: (a: Item, b: I
   });
 }
 
-/** All pieces at once. */
+/** Runs all pieces without pausing. */
 export function finished<Result>(pieces: Generator<undefined, Result, undefined>): Result {
   let next = pieces.next();
   while (next.done !== true) next = pieces.next();
   return next.value;
 }
 
-/** For one piece of work that takes many turns. */
+/** Time-slices one task that spans many event-loop iterations. */
 export class Pace {
   private sinceMs = performance.now();
 
-  /** Lets others have their turn if it has gone on for some milliseconds. */
+  /** Yields to the event loop if the task has run for a few milliseconds. */
   async pause(): Promise<void> {
     if (performance.now() - this.sinceMs < TURN_MS) return;
     await nextIteration();

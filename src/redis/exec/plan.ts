@@ -1,6 +1,6 @@
 /**
- * What a command asks the store about single keys, and how the answers are told: so that it can be carried out by itself, or as a part of a
- * transaction.
+ * Describes a command as requests to the store for individual keys plus a function that builds the reply, so that it
+ * can run standalone or as part of a transaction.
  */
 import { DcacheError } from '../../base/errors.js';
 import type { KeyReply, KeyRequest, SeenKey } from '../../store/requests.js';
@@ -11,22 +11,28 @@ import type { Reply } from '../resp/replies.js';
 export type KeyAnswer = Exclude<KeyReply, { readonly type: 'rejected' }>;
 type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyAnswer, { readonly type: Type }>;
 
-/** Also what a course is answered to a pause. */
+/** The result for a missing key. A handler also receives it after a pause. */
 export const NOTHING: KeyAnswer = { type: 'get', value: null, version: 0 };
 
 export interface Plan {
   readonly requests: readonly KeyRequest[];
-  /** @param answers in the order of the requests. May throw a CommandError. */
+  /**
+   * Builds the reply. May throw a CommandError.
+   * @param answers The results, in the order of the requests.
+   */
   readonly toReply: (answers: readonly KeyAnswer[]) => Reply;
-  /** Redis' words for a refusal; undefined: none of its own. */
+  /** Converts a store error into Redis's error, or returns undefined if there is no specific one. */
   readonly refused?: ((error: DcacheError) => Error | undefined) | undefined;
-  /** Gets, for which a key that holds a hash is a missing one. */
+  /** Marks gets that treat a key that holds a hash as missing. */
   readonly passesHashes?: true;
-  /** The requests are about one key and one transaction. Where a key is not as it was seen, nothing is done, and `otherwise` throws. */
+  /**
+   * Runs the requests, which concern one key, as one transaction. If a key in `unchanged` has changed, nothing is
+   * applied and `otherwise` throws.
+   */
   readonly atOnce?: { readonly unchanged: readonly SeenKey[]; readonly otherwise: () => never };
 }
 
-/** What a transaction has answered to the requests of a plan. Throws for one that was refused. */
+/** Builds a plan's reply from a transaction's results for its requests. Throws if one was refused. */
 export function toReplies({ toReply, refused, passesHashes }: Plan, replies: readonly KeyReply[]): Reply {
   const answers = replies.map((reply) => {
     if (reply.type !== 'rejected') return reply;
@@ -37,7 +43,7 @@ export function toReplies({ toReply, refused, passesHashes }: Plan, replies: rea
   return toReply(answers);
 }
 
-/** Of one request. */
+/** Builds a plan with one request. */
 export function ask<Type extends KeyRequest['type']>(
   request: Extract<KeyRequest, { readonly type: Type }>,
   toReply: (answer: AnswerTo<Type>) => Reply,
@@ -47,7 +53,7 @@ export function ask<Type extends KeyRequest['type']>(
   return { requests: [request], toReply: ([answer]) => toReply(answer as AnswerTo<Type>), refused };
 }
 
-/** The same for each of several keys. */
+/** Builds a plan with one request for each of several keys. */
 export function askEach<Type extends KeyRequest['type']>(
   requests: readonly Extract<KeyRequest, { readonly type: Type }>[],
   toReply: (answers: readonly AnswerTo<Type>[]) => Reply,
@@ -56,19 +62,19 @@ export function askEach<Type extends KeyRequest['type']>(
 }
 
 /**
- * What a command asks of single keys that is decided by what it has been answered before. Its reply is what it returns. May throw a CommandError.
- * Undefined is no request, but a pause (pacing.ts).
+ * A command whose requests for individual keys depend on earlier results. It yields requests and returns the reply, and
+ * may throw a CommandError. Yielding undefined is a pause, not a request (pacing.ts).
  */
 export type CommandHandler = Generator<KeyRequest | undefined, Reply, KeyAnswer>;
 
-/** What a course needs to know of the program that it is a part of. */
+/** What a handler needs to know about the program that it is part of. */
 export interface HandlerContext {
   readonly quota: Pick<DeliveryQuota, 'grant'>;
   /** Whether the cluster version allows the stored form of streams that has indexed groups and a content stamp. */
   readonly indexesGroups: boolean;
 }
 
-/** One request of a course. */
+/** Makes one request from a handler. */
 export function* asked<Type extends KeyRequest['type']>(
   request: Extract<KeyRequest, { readonly type: Type }>,
 ): Generator<KeyRequest, AnswerTo<Type>, KeyAnswer> {
@@ -76,7 +82,7 @@ export function* asked<Type extends KeyRequest['type']>(
   return (yield request) as AnswerTo<Type>;
 }
 
-/** Goes a course to its end, where its keys are at hand. */
+/** Runs a handler to completion on the node that owns its keys. */
 export function driveHandler(
   handler: CommandHandler,
   execute: (request: KeyRequest) => KeyReply,
@@ -92,11 +98,11 @@ export function driveHandler(
   return next.value;
 }
 
-/** Between two pauses: some milliseconds. A request counts as a page. */
+/** The bytes between two pauses, which take a few milliseconds. Each request counts as one page. */
 const BYTES_A_PIECE = 128 * 1024;
 const REQUEST_BYTES = 1024;
 
-/** The same in several turns. */
+/** Works like `driveHandler`, in time slices. */
 export function* driveHandlerPaced(handler: CommandHandler, execute: (request: KeyRequest) => KeyReply): Paced<Reply> {
   let next = handler.next();
   for (let bytes = 0; next.done !== true;) {

@@ -1,4 +1,4 @@
-/** Commands that are told by what they ask (plan.ts). */
+/** Runs commands that are defined by a plan (plan.ts). */
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { OrderedRequests } from './ordered-requests.js';
@@ -11,7 +11,7 @@ import type { Reply } from '../resp/replies.js';
 
 type Store = Pick<OrderedRequests, 'execute'>;
 
-/** Each request by itself, unless the plan says otherwise: others may see some of them done and not the rest. */
+/** Executes each request separately unless the plan says otherwise, so the command is not atomic. */
 export async function executePlan(store: Store, plan: Plan): Promise<Reply> {
   const { requests, toReply, refused, atOnce } = plan;
   const execute = async (request: KeyRequest): Promise<KeyAnswer> => (await store.execute(request)) as KeyAnswer;
@@ -29,7 +29,9 @@ export async function executePlan(store: Store, plan: Plan): Promise<Reply> {
   }
 }
 
-/** Of a command without `run`. One for very many keys is planned a piece at a time: what it counts is added up. */
+/**
+ * Runs a command that has no `run`. A command with very many keys is planned in pieces, and their counts are summed.
+ */
 export function runByPlan(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
   const {
     plan,
@@ -65,7 +67,7 @@ async function inPieces(
   return total;
 }
 
-/** What tables of commands have. One without `run` runs by its plan. */
+/** A row of a command table. A command without `run` runs by its plan. */
 export type CommandRow = Omit<Command, 'group' | 'keys'> & Partial<Pick<Command, 'keys'>>;
 
 export function toCommand(group: CommandGroup, row: CommandRow): Command {

@@ -18,13 +18,13 @@ const SHRINK_FACTOR = 4;
 export interface Retries {
   /** Whether the program may run in time slices. */
   readonly maySlice: boolean;
-  /** Whether its consumer commands may hand out fewer elements than they were asked for. */
+  /** Whether its consumer commands may deliver fewer elements than requested. */
   readonly mayLimit: boolean;
 }
 
 export const NO_RETRIES: Retries = { maySlice: false, mayLimit: false };
 
-/** The retries that all nodes of the cluster understand. */
+/** Returns the retries that all nodes of the cluster support. */
 export function possibleRetries(service: RpcServer): Retries {
   return { maySlice: service.hasDatabases, mayLimit: service.hasVersion(CONSUMERS_CLUSTER_VERSION) };
 }
@@ -35,7 +35,10 @@ export interface ProgramResult {
   readonly limit: number;
 }
 
-/** Runs a program once, and returns its encoded result. @param ask bypasses the connection's ordering, which the caller has passed */
+/**
+ * Runs a program once, and returns its encoded result.
+ * @param ask Bypasses the connection's ordering, which the caller has already passed.
+ */
 export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
   const [key] = keys;
   assert(key !== undefined, 'a program goes where its keys are');
@@ -45,7 +48,10 @@ export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: 
   throw new DcacheError('INTERNAL', 'the reply to a script has no result');
 }
 
-/** As `askProgram`, with retries. If none succeeds, the last refusal is returned or thrown as `askProgram` would. */
+/**
+ * Works like `askProgram`, with retries. If none succeeds, the last refusal is returned or thrown as `askProgram`
+ * would.
+ */
 export async function askWithRetries(
   ask: Ask,
   keys: readonly Uint8Array[],
@@ -73,12 +79,12 @@ export async function askWithRetries(
   return { encodedReply: refusal, limit: Infinity };
 }
 
-/** Returns 0 if there is no smaller limit. */
+/** Returns the next smaller limit, or 0 if there is none. */
 function shrink(limit: number): number {
   return limit > 1 ? Math.ceil(limit / SHRINK_FACTOR) : 0;
 }
 
-/** Returns the error of the store if it refuses the effects for their size. */
+/** Runs a program once. Returns the store's error if it refuses the effects for their size. */
 async function tryProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array | DcacheError> {
   try {
     return await askProgram(ask, keys, script);

@@ -1,6 +1,7 @@
 /**
- * The scripts of one connection, and its commands that run where their keys are. Each has to wait for the one before it, which takes a round of the log. So
- * those that wait behind each other go as one batch (scripts/program-batch.ts), run on one draft, and are one entry.
+ * Batches one connection's scripts, and its commands that run on the node that owns their keys. Each must wait for the
+ * previous one, which takes a replication round trip. Those that queue up are therefore sent as one batch
+ * (scripts/program-batch.ts), run on one overlay and form one log entry.
  */
 import { assert } from '../../base/assert.js';
 import { DcacheError, type ErrorCode } from '../../base/errors.js';
@@ -13,33 +14,36 @@ import { textOf } from '../scripts/program.js';
 import { decodeBatchResults, encodeBatch } from '../scripts/program-batch.js';
 
 export interface BatchedScript<Result> extends Script {
-  /** One at least, and together. */
+  /** At least one key, all in the same hash slot. */
   readonly keys: readonly Uint8Array[];
-  /** It uses no other key than its first: what concerns others goes by. */
+  /** Whether it uses only its first key, so that requests for other keys may overtake it. */
   readonly usesOneKey: boolean;
-  /** How many arguments it has: each may be an element to add or remove. */
+  /** The number of arguments, each of which may be an element to add or remove. */
   readonly words: number;
-  /** As in a batch. */
+  /** The script's digest, as in `BatchedProgram`. */
   readonly digest: string;
-  /** What comes of what it has told in a batch. */
+  /** Converts its encoded reply from a batch into the result. */
   resultOf(encodedReply: Uint8Array): Result;
-  /** Carries it out without one. It is its turn until that is over. */
+  /** Executes it outside a batch. It keeps its position in the connection's ordering until it completes. */
   byItself(ask: Ask): Promise<Result>;
 }
 
-/** Whatever it comes to. */
+/** A queued program of any result type. */
 interface Waiting {
   readonly program: BatchedScript<unknown>;
-  /** Never rejects. @param encodedReply undefined: it has to go by itself */
+  /**
+   * Never rejects.
+   * @param encodedReply Undefined if the script must be sent on its own.
+   */
   finish(ask: Ask, encodedReply: Uint8Array | undefined): Promise<void>;
   readonly fail: (error: unknown) => void;
 }
 
-/** Some milliseconds of work, where they are those of a queue. */
+/** The limits of a batch, which amount to a few milliseconds of work for job-queue scripts. */
 const MOST_PROGRAMS = 64;
 const MOST_WORDS = 1_000;
 const MOST_BYTES = LIMITS.maxTransactionBytes / 4;
-/** Nothing is done, perhaps because of one of them only. */
+/** Errors after which the batch had no effect, possibly because of just one of its programs. */
 const REFUSALS: readonly ErrorCode[] = [
   'VALUE_TOO_LARGE',
   'KEY_TOO_LARGE',
@@ -82,7 +86,7 @@ class Batch {
     this.key = key;
   }
 
-  /** False if it is full. */
+  /** Returns false if the batch is full. */
   add(waiting: Waiting): boolean {
     const { length } = this.all;
     this.bytes += waiting.program.program.length;

@@ -12,21 +12,30 @@ import type { CommandFacts } from './command-facts.js';
 const ANY_KEY = Buffer.from('-');
 const MOVING_COMMANDS = new Set(['rename', 'renamenx', 'move', 'smove']);
 
-/** Answers a request for a key that cannot be stored. @throws DcacheError KEY_TOO_LARGE if it would give the key a value */
+/**
+ * Answers a request for a key that cannot be stored.
+ * @throws DcacheError with KEY_TOO_LARGE if the request would give the key a value.
+ */
 export function answerForUnstorable(request: KeyRequest): KvAnswer {
   const reply = new TransactionOverlay().execute(request);
   if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
   return reply;
 }
 
-/** The keys by which a list of commands is routed and ordered: the storable ones, and at least one unless there is none at all. */
+/**
+ * Returns the keys by which a list of commands is routed and ordered: the storable ones, and at least one unless there
+ * are no keys at all.
+ */
 export function routingKeys(keys: readonly Uint8Array[]): readonly Uint8Array[] {
   if (keys.every(isStorableKey)) return keys;
   const storable = keys.filter(isStorableKey);
   return storable.length > 0 ? storable : [ANY_KEY];
 }
 
-/** Whether a command may create one of its keys. It is refused at its first look at an unstorable key, before it has changed another. */
+/**
+ * Returns whether a command may create one of its keys. Such a command is refused at its first access to an unstorable
+ * key, before it has changed another.
+ */
 export function mayCreateKeys({ name, flags }: CommandFacts): boolean {
   return flags.includes('denyoom') || MOVING_COMMANDS.has(name);
 }

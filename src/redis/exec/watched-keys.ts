@@ -1,4 +1,4 @@
-/** How WATCH sees a key, and whether it is still the same. */
+/** Records a key's state for WATCH, and checks whether it is unchanged. */
 import { bytesEqual } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
@@ -20,7 +20,7 @@ export function isSameAsWatched(watched: WatchedKey, now: WatchedKey): boolean {
   return now.stamp !== undefined && bytesEqual(watched.stamp, now.stamp);
 }
 
-/** Returns undefined if the stream has no stamp, or if the key holds no stream any more. */
+/** Returns a stream's content stamp, or undefined if it has none or the key no longer holds a stream. */
 async function stampOf(requests: OrderedRequests, key: Uint8Array): Promise<Uint8Array | undefined> {
   try {
     const answer = await requests.execute({

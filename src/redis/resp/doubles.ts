@@ -1,12 +1,12 @@
-/** Doubles as Redis reads and writes them. */
+/** Parses and formats doubles as Redis does. */
 
-/** Most scores. */
+/** Matches most scores. */
 const SHORT_INTEGER = /^\d{1,20}$/;
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 const HEXADECIMAL = /^([+-]?)(0x[\da-f]+)$/i;
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
-/** Undefined: it is no number, or too large or too small for one. */
+/** Parses a double. Returns undefined if the text is not a number, or overflows or underflows. */
 export function parseDouble(text: string): number | undefined {
   if (SHORT_INTEGER.test(text)) return Number(text);
   const [, sign, digits] = INFINITE.exec(text) ?? HEXADECIMAL.exec(text) ?? [];
@@ -17,12 +17,15 @@ export function parseDouble(text: string): number | undefined {
   return Number.isFinite(value) && !isTooSmall ? value : undefined;
 }
 
-/** Integers below it are written as such. */
+/** Integers below this are written in plain notation. */
 const LARGEST_PLAIN = 2 ** 52;
-/** So many zeros are written before there is an exponent. */
+/** The most zeros that are written before switching to an exponent. */
 const MOST_ZEROS = 7;
 
-/** The shortest text that is read as the same number. Where it has an exponent differs from what JavaScript does. */
+/**
+ * Returns the shortest text that parses to the same number. It switches to an exponent at other thresholds than
+ * JavaScript does.
+ */
 export function doubleText(value: number): string {
   if (!Number.isFinite(value)) return value < 0 ? '-inf' : 'inf';
   if (Number.isInteger(value) && Math.abs(value) < LARGEST_PLAIN) return String(value);
@@ -30,7 +33,7 @@ export function doubleText(value: number): string {
   const digits = mantissa.replace('.', '');
   const power = Number(exponent);
   const sign = value < 0 ? '-' : '';
-  /** Zeros behind the digits; negative: so many digits are behind the point. */
+  /** The number of zeros after the digits or, if negative, the number of digits after the decimal point. */
   const zeros = power - digits.length + 1;
   if (zeros >= 0 && power < digits.length + MOST_ZEROS) return sign + digits + '0'.repeat(zeros);
   if (zeros < 0 && (zeros > -MOST_ZEROS || Math.abs(power) < 4)) {

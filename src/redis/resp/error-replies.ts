@@ -1,14 +1,14 @@
 /**
- * How errors are told to Redis clients, which decide by the first word what they do next, and some send a write again by themselves:
+ * Converts errors for Redis clients. They act on the first word, and some retry writes automatically:
  *
- *   not done, worth another try    TRYAGAIN, or CLUSTERDOWN while too few nodes are up
- *   unknown                        ERR, after which nobody sends a write again in silence
+ *   not done, worth retrying       TRYAGAIN, or CLUSTERDOWN while too few nodes are up
+ *   outcome unknown                ERR, after which no client silently retries a write
  */
 import { asDcacheError } from '../../base/errors.js';
 import { CommandError, WRONG_TYPE } from '../exec/command.js';
 import { errorReply, type Reply } from './replies.js';
 
-/** @param isWrite whether the command may have changed something */
+/** @param isWrite Whether the command may have changed something. */
 export function failureReply(error: unknown, isWrite: boolean): Reply {
   return errorReply(failureText(error, isWrite));
 }
@@ -28,7 +28,10 @@ export function failureText(error: unknown, isWrite = false): string {
   return `ERR ${message}`;
 }
 
-/** Whether the reply, or one of those to a transaction, says that the cluster is in trouble, and nothing of the command itself. */
+/**
+ * Returns whether the reply, or one within a transaction's reply, reports a cluster failure rather than a problem with
+ * the command.
+ */
 export function isClusterFailure(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return false;
   if (!('type' in reply)) return reply.some(isClusterFailure);

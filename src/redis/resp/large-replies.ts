@@ -1,6 +1,6 @@
 /**
- * Lists of very many strings, written as they are sent and a piece a turn: a small object for each of a million would take ten times as long, and nobody
- * else would have his turn.
+ * Encodes lists of very many strings directly in wire format, one piece per event-loop iteration. A small object for
+ * each of a million strings would take ten times as long and block other clients.
  */
 import { FieldCursor } from '../../store/hashes/fields.js';
 import { copyBytes } from '../../store/segments/record.js';
@@ -8,20 +8,23 @@ import type { PinnedValue } from '../../store/requests.js';
 import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../exec/pacing.js';
 import { isList, type Pieces, type Protocol, type Reply, ReplyBuffer, writeReply } from './replies.js';
 
-/** `members`: the names, as a set. */
+/** The part of the fields to return. `members` means the names, as a set. */
 export type FieldPart = 'names' | 'members' | 'values' | 'both';
 
-/** What takes more than a millisecond or so. */
+/** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;
 const FIRST_BLOCK_BYTES = 4 * 1024;
 const LARGEST_BLOCK_BYTES = 1024 * 1024;
-/** A few milliseconds of work, of code that is not compiled yet as well. */
+/** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
 const STRINGS_A_PIECE = 10_000;
 const COPIED_BYTES_A_PIECE = 4 * 1024 * 1024;
-/** Of a bulk string beside its bytes. */
+/** The maximum framing overhead of a bulk string. */
 const MOST_HEAD_BYTES = 16;
 
-/** A list of strings of which nobody knows how many there will be. Each is written when it comes: millions of small objects would hold everybody up. */
+/**
+ * Builds a list of strings of unknown length. Each is encoded as it arrives, because millions of small objects would
+ * block other clients.
+ */
 export class StringList {
   private readonly parts: Buffer[] = [];
   private block = Buffer.alloc(0);
@@ -45,7 +48,10 @@ export class StringList {
   }
 }
 
-/** @param fields of a hash, as fields.ts has them @param toReply the same reply at once */
+/**
+ * @param fields The fields of a hash, in the encoding of fields.ts.
+ * @param toReply Builds the same reply without pausing.
+ */
 export function repliedFields(
   fields: Uint8Array | PinnedValue,
   part: FieldPart,
@@ -62,7 +68,7 @@ export function repliedFields(
   };
 }
 
-/** The value in memory of its own, copied a piece at a time; what it was kept in is let go of. */
+/** Copies a pinned value into its own memory a piece at a time, and releases the original. */
 export function* joined(value: PinnedValue): Paced<Uint8Array> {
   const whole = new Uint8Array(value.bytes);
   let at = 0;
@@ -110,7 +116,7 @@ export function isLongList(reply: Reply): boolean {
   return isList(reply) && reply.length > ITEMS_A_PIECE;
 }
 
-/** As it is sent, if it is a list of very many items; else it stays as it is. */
+/** Encodes a list of very many items in wire format. Any other reply is returned unchanged. */
 export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply> {
   const isOther = typeof reply !== 'object' || reply === null || reply instanceof Uint8Array;
   if (isOther) return reply;
@@ -123,7 +129,7 @@ export function* writtenInPieces(reply: Reply, protocol: Protocol): Paced<Reply>
   return yield* itemsBehind(`*${(protocol === 3 ? 1 : 2) * entries.length}`, entries, protocol, protocol === 2);
 }
 
-/** @param isFlat the items of each item stand in its place */
+/** @param isFlat Whether each nested list is replaced by its items. */
 function* itemsBehind(head: string, items: readonly Reply[], protocol: Protocol, isFlat = false): Paced<Reply> {
   const output = new ReplyBuffer();
   output.text(`${head}\r\n`);
@@ -133,7 +139,7 @@ function* itemsBehind(head: string, items: readonly Reply[], protocol: Protocol,
   return { type: 'parts', parts: output.take() };
 }
 
-/** @returns where it ends */
+/** @returns The offset after the bulk string. */
 function writeBulk(target: Buffer, start: number, bytes: Uint8Array): number {
   const bytesAt = start + target.write(`$${bytes.length}\r\n`, start, 'latin1');
   copyBytes(bytes, target, bytesAt);

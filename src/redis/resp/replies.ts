@@ -1,6 +1,6 @@
 /**
- * What a command answers, and how that is written in both versions of the Redis protocol (RESP2, RESP3). Types that only the newer one has
- * become what Redis makes of them in the older: a map a flat array, a null a missing bulk string.
+ * Defines command replies and encodes them in both versions of the Redis protocol (RESP2, RESP3). RESP3-only types are
+ * downgraded as Redis does: a map becomes a flat array, and a null becomes a null bulk string.
  */
 import type { Socket } from 'node:net';
 import { assertNever } from '../../base/assert.js';
@@ -9,7 +9,7 @@ import { doubleText } from './doubles.js';
 
 export type Protocol = 2 | 3;
 
-/** A Uint8Array and a string are bulk strings, a number and a bigint integers, an array an array. */
+/** A reply. A Uint8Array or a string is a bulk string, a number or a bigint is an integer, and an array is an array. */
 export type Reply =
   | null
   | number
@@ -18,39 +18,44 @@ export type Reply =
   | Uint8Array
   | readonly Reply[]
   | { readonly type: 'status'; readonly text: string }
-  /** In RESP2 its text. */
+  /** Sent as text in RESP2. */
   | { readonly type: 'double'; readonly value: number }
-  /** `text` begins with a word in capitals that programs look at. */
+  /** `text` begins with an upper-case error code that clients match on. */
   | { readonly type: 'error'; readonly text: string }
-  /** In RESP2 a flat array, or, if it is nested, one of pairs. */
+  /** Sent in RESP2 as a flat array or, if nested, as an array of pairs. */
   | { readonly type: 'map'; readonly entries: readonly (readonly [Reply, Reply])[]; readonly isNested?: true }
-  /** An array of arrays of two; in RESP2 all behind one another. */
+  /** An array of two-element arrays, flattened in RESP2. */
   | { readonly type: 'pairs'; readonly entries: readonly (readonly [Reply, Reply])[] }
   | { readonly type: 'set'; readonly items: readonly Reply[] }
-  /** Tells what was not asked for, or that it will come; in RESP2 an array. */
+  /** An out-of-band message, or the confirmation that such messages will follow. Sent as an array in RESP2. */
   | { readonly type: 'push'; readonly items: readonly Reply[] }
-  /** One behind the other, as if each were asked for. */
+  /** Several consecutive replies, as if each had its own request. */
   | { readonly type: 'several'; readonly replies: readonly Reply[] }
-  /** Text for people; with its format in RESP3. */
+  /** Human-readable text, sent with its format in RESP3. */
   | { readonly type: 'text'; readonly text: string }
-  /** A missing array, as EXEC answers when nothing was done. */
+  /** A null array, as EXEC returns when the transaction was aborted. */
   | { readonly type: 'no-array' }
-  /** As it is sent, in the version that the client had when it asked. */
+  /** A reply already encoded in the protocol version that the client used for the request. */
   | { readonly type: 'written'; readonly bytes: Uint8Array }
-  /** The same of a long one. */
+  /** A long reply that is already encoded, in parts. */
   | { readonly type: 'parts'; readonly parts: readonly Part[] }
   | { readonly type: 'pinned'; readonly value: PinnedValue }
-  /** Bulk strings as they are sent, one behind the other. To join the parts would take long by itself. */
+  /**
+   * Consecutive bulk strings that are already encoded. They stay in parts because joining them would itself be slow.
+   */
   | {
       readonly type: 'bulks';
       readonly of: 'map' | 'set' | 'array';
       readonly count: number;
       readonly parts: readonly Uint8Array[];
     }
-  /** What takes long to put together. By itself it is made a piece a turn, so that others are served in between. */
+  /**
+   * A reply that is slow to build. When sent on its own, it is built one piece per event-loop iteration, so that other
+   * clients are served in between.
+   */
   | { readonly type: 'large'; readonly whole: () => Reply; readonly inPieces: () => Pieces };
 
-/** Works on for a few milliseconds each time, and returns the reply at the end. */
+/** A generator that works for a few milliseconds per step and finally returns the reply. */
 export type Pieces = Generator<undefined, Reply, undefined>;
 
 export const OK: Reply = { type: 'status', text: 'OK' };
@@ -59,7 +64,7 @@ export function errorReply(text: string): Reply {
   return { type: 'error', text };
 }
 
-/** `-` */
+/** The byte `-`, which begins an error. */
 const ERROR_SIGN = 0x2d;
 
 export function isError(reply: Reply): boolean {
@@ -67,7 +72,7 @@ export function isError(reply: Reply): boolean {
   return reply.type === 'error' || (reply.type === 'written' && reply.bytes[0] === ERROR_SIGN);
 }
 
-/** The word in capitals with which an error begins. */
+/** Returns the upper-case word with which an error begins. */
 export function errorWord(reply: Reply): string {
   if (typeof reply !== 'object' || reply === null || !('type' in reply)) return '';
   const text = reply.type === 'error' ? reply.text : reply.type === 'written' ? beginningOf(reply.bytes) : '';
@@ -76,7 +81,7 @@ export function errorWord(reply: Reply): string {
 
 const LONGEST_WORD = 64;
 
-/** Behind the sign. */
+/** Returns the start of an encoded error, after its type byte. */
 function beginningOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.subarray(1, 1 + LONGEST_WORD)).toString('latin1');
 }
@@ -85,11 +90,11 @@ export function isLarge(reply: Reply): reply is Extract<Reply, { readonly type: 
   return typeof reply === 'object' && reply !== null && 'type' in reply && reply.type === 'large';
 }
 
-/** Where the bytes of replies go. */
+/** Receives the bytes of replies. */
 export interface ReplySink {
-  /** Latin-1. */
+  /** Writes Latin-1 text. */
   text(text: string): void;
-  /** Keeps the bytes: they do not change any more. */
+  /** Writes bytes and keeps a reference to them, so they must not change afterwards. */
   bytes(bytes: Uint8Array): void;
   pinned(value: PinnedValue): void;
 }
@@ -154,7 +159,7 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
   }
 }
 
-/** The bytes of what is sent to many. It has nothing pinned in it. */
+/** Encodes a reply that is sent to many clients. It must contain no pinned value. */
 export function writtenReply(reply: Reply, protocol: Protocol): Uint8Array {
   const parts: Uint8Array[] = [];
   const text = (latin1: string): void => void parts.push(Buffer.from(latin1, 'latin1'));
@@ -184,7 +189,7 @@ function writeItems(sink: ReplySink, kind: string, items: readonly Reply[], prot
 
 const DOUBLE_BYTES = 8;
 
-/** About what a reply takes until it is sent. */
+/** Estimates the memory that a reply holds until it is sent. */
 export function replyBytes(reply: Reply | undefined): number {
   if (typeof reply === 'string' || reply instanceof Uint8Array) return reply.length;
   if (typeof reply !== 'object' || reply === null) return 0;
@@ -201,7 +206,7 @@ export function replyBytes(reply: Reply | undefined): number {
   return reply.type === 'pinned' ? reply.value.bytes : 0;
 }
 
-/** Lets go of what a reply holds that nobody will send. */
+/** Releases what a reply holds if it will not be sent. */
 export function releaseRedisReply(reply: Reply): void {
   if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return;
   if (isList(reply)) reply.forEach(releaseRedisReply);
@@ -210,14 +215,14 @@ export function releaseRedisReply(reply: Reply): void {
 }
 
 const BLOCK_BYTES = 64 * 1024;
-/** Below this, copying costs less than another part of a write. */
+/** Below this size, copying costs less than adding another part to the write. */
 const COPIED_BYTES = 8 * 1024;
 
 type Part = Uint8Array | PinnedValue;
 
 /**
- * Bytes on their way to sockets, put together from many small replies. Shared by all connections of a node: what a socket takes at
- * once, as it mostly does, leaves the memory free for the next one.
+ * Assembles many small replies for writing to sockets. All connections of a node share it: a socket usually accepts the
+ * bytes immediately, which frees the memory for the next connection.
  */
 export class ReplyBuffer implements ReplySink {
   private block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
@@ -250,12 +255,12 @@ export class ReplyBuffer implements ReplySink {
     this.parts.push(this.cut(), value);
   }
 
-  /** Everything, handed over. Nothing is written here afterwards. */
+  /** Hands over all buffered bytes. Nothing may be written here afterwards. */
   take(): readonly Part[] {
     return [...this.parts, this.cut()];
   }
 
-  /** Writes everything to `socket`, and tells how many bytes that are. */
+  /** Writes everything to `socket`, and returns the number of bytes. */
   flushTo(socket: Socket): number {
     const { totalBytes } = this;
     this.totalBytes = 0;
@@ -276,7 +281,7 @@ export class ReplyBuffer implements ReplySink {
     return totalBytes;
   }
 
-  /** What has been written since the last cut. */
+  /** Returns the bytes written since the last cut. */
   private cut(): Uint8Array {
     const part = this.block.subarray(this.from, this.at);
     this.from = this.at;
@@ -289,7 +294,7 @@ export class ReplyBuffer implements ReplySink {
     this.renew();
   }
 
-  /** The old block belongs to whoever still sends from it. */
+  /** Starts a new block. The old one belongs to the writes that still send from it. */
   private renew(): void {
     this.block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
     this.from = this.at = 0;

@@ -1,79 +1,88 @@
 /**
- * Requests of the Redis protocol (RESP, "Sending commands to a Redis server") out of a stream that may be cut anywhere: arrays of bulk
- * strings, and lines of words as people type them into telnet.
+ * Parses Redis protocol requests (RESP, "Sending commands to a Redis server") from an arbitrarily split stream: arrays
+ * of bulk strings, and inline commands as typed into telnet.
  *
- * Arguments are borrowed from what the socket has read where they came in one piece. What is not whole yet takes no more memory than has
- * arrived, whatever length was announced. A request larger than a command can use is read to its end and thrown away, so that
- * its sender gets an answer instead of a broken connection.
+ * Arguments that arrived in one piece are borrowed from the socket's read buffer. An incomplete request takes no more
+ * memory than has arrived, whatever length was announced. A request too large for any command is read to its end and
+ * discarded, so that its sender gets an error reply instead of a broken connection.
  */
 import { LIMITS } from '../../base/limits.js';
 
 export interface RedisRequest {
-  /** Of the command, in lower case. */
+  /** The command's name in lower case. */
   readonly name: string;
-  /** The name of the command and its arguments; at least the name. */
+  /** The command's name followed by its arguments. */
   readonly args: readonly Buffer[];
-  /** Bytes that it had, where that was more than may be; `args` then has the name at most. */
+  /** The request's size if it exceeded the limit, in which case `args` holds at most the name. */
   readonly excessBytes: number;
 }
 
-/** The stream cannot be understood from here on: the connection has to end after an answer. */
+/** The stream cannot be parsed from here on, so the connection must be closed after an error reply. */
 export class ProtocolError extends Error {}
 
 const CR = 0x0d;
 const LF = 0x0a;
 const ARRAY = 0x2a; // *
 const BULK = 0x24; // $
-/** As Redis has them: a line, a length, the arguments of a request, a bulk string that is read at all. */
+/** Redis's limits for an inline command, a length field, and a bulk string that is read at all. */
 const MAX_LINE_BYTES = 64 * 1024;
 const MAX_LENGTH_DIGITS = 32;
 const MAX_ANNOUNCED_BYTES = 512 * 1024 * 1024;
-/** So much of a large argument has to be here before memory is set aside for the rest, which takes none until it is written to. */
+/**
+ * This much of a large argument must arrive before memory is reserved for the rest. The reservation is not resident
+ * until it is written to.
+ */
 const EARNEST_BYTES = 1024 * 1024;
-/** What an argument takes beside its bytes. */
+/** The memory overhead of an argument, in addition to its bytes. */
 const ARGUMENT_BYTES = 100;
-/** As far as the name of a request that is thrown away is kept. */
+/** The longest name that is kept for a discarded request. */
 const NAME_BYTES = 128;
-/** How lines begin that a web page can have a browser send to any port, with commands behind them. */
+/** The first words of HTTP lines, which a web page can make a browser send to any port with commands after them. */
 const HTTP_WORDS = new Set(['post', 'host:']);
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 export class RequestParser {
   private chunk = NO_BYTES;
   private at = 0;
-  /** Of the request that is being read. */
+  /** The arguments of the request being parsed. */
   private args: Buffer[] = [];
   private name = '';
   private readonly names = new RecentNames();
-  /** Arguments still to come; 0 between two requests. */
+  /** The number of arguments still to come; 0 between requests. */
   private missing = 0;
-  /** Length of the argument that is being read; -1 until it is known. */
+  /** The length of the argument being parsed, or -1 until it is known. */
   private length = -1;
   private bytes = 0;
-  /** What has arrived of an argument that did not come in one piece. */
+  /** The pieces received so far of an argument that spans several reads. */
   private pieces: Buffer[] = [];
   private pieceBytes = 0;
-  /** The argument, of which the pieces have been copied: of a large one that would take long when all are here. */
+  /**
+   * The argument buffer into which pieces are copied as they arrive. Copying a large argument all at the end would be
+   * slow.
+   */
   private whole: Buffer | undefined;
 
-  /** Hands bytes over; to be called when `next` has found no more. */
+  /** Takes ownership of more input. Call it when `next` has returned undefined. */
   push(bytes: Buffer): void {
     this.chunk = this.at === this.chunk.length ? bytes : Buffer.concat([this.chunk.subarray(this.at), bytes]);
     this.at = 0;
   }
 
-  /** Bytes held for a request that is not whole. */
+  /** The bytes held for an incomplete request. */
   get heldBytes(): number {
     const unread = this.chunk.length - this.at;
     return this.isExcessive ? unread : unread + this.pieceBytes + this.bytes + this.args.length * ARGUMENT_BYTES;
   }
 
-  /** Of a request that is not whole. */
+  /** The number of arguments held for an incomplete request. */
   get heldWords(): number {
     return this.args.length;
   }
 
-  /** The next whole request; undefined: more bytes are needed. @throws ProtocolError */
+  /**
+   * Returns the next complete request, or undefined if more bytes are needed.
+   * @throws ProtocolError if the input is malformed.
+   */
   next(): RedisRequest | undefined {
     while (this.missing === 0) {
       // An idle connection keeps nothing alive of the memory that reads share.
@@ -108,7 +117,7 @@ export class RequestParser {
     return this.bytes + Math.max(0, this.length) > LIMITS.maxRedisRequestBytes;
   }
 
-  /** False when more bytes are needed. */
+  /** Returns false if more bytes are needed. */
   private readArgument(): boolean {
     if (this.length < 0) {
       if (this.at === this.chunk.length) return false;
@@ -146,7 +155,10 @@ export class RequestParser {
     return bytes;
   }
 
-  /** Sets what is here of an argument aside, so that it is not copied again with every read. The line end stays for next time. */
+  /**
+   * Sets the received part of an argument aside, so that it is not copied again on every read. The line terminator is
+   * left for the next call.
+   */
   private keepPiece(end: number): false {
     const { chunk, at } = this;
     const piece = chunk.subarray(at, Math.min(end, chunk.length));
@@ -177,7 +189,7 @@ export class RequestParser {
     return this.pieces.length === 0 ? last : Buffer.concat([...this.pieces, last], this.length);
   }
 
-  /** The number of a line like `*3` or `$100`; undefined when its end is not here yet. */
+  /** Parses the number in a line such as `*3` or `$100`. Returns undefined if the line is incomplete. */
   private readLength(what: 'multibulk' | 'bulk', most: number): number | undefined {
     const { chunk } = this;
     let at = this.at + 1;
@@ -196,7 +208,7 @@ export class RequestParser {
     return isNegative ? -1 : value;
   }
 
-  /** The words of a line; undefined when its end is not here yet. */
+  /** Returns the words of an inline request, or undefined if the line is incomplete. */
   private nextLine(): Buffer[] | undefined {
     const { chunk, at } = this;
     const end = chunk.indexOf(LF, at);
@@ -216,22 +228,25 @@ export class RequestParser {
 }
 
 interface CommandName {
-  /** As it was sent. */
+  /** The name as it was sent. */
   readonly bytes: Buffer;
-  /** In lower case. */
+  /** The name in lower case. */
   readonly text: string;
 }
 
 const MOST_NAMES = 8;
-/** Longer than any command's. */
+/** A length greater than that of any command name. */
 const LONGEST_BYTES = 32;
 
-/** The names of commands that a connection has sent lately. To know one by its bytes costs less than to read it as text each time. */
+/**
+ * Caches the command names that a connection has sent recently. Matching their bytes costs less than decoding them each
+ * time.
+ */
 class RecentNames {
   private readonly names: CommandName[] = [];
   private oldest = 0;
 
-  /** The name that is `chunk[from..end)`. */
+  /** Returns the name in `chunk[from..end)`. */
   read(chunk: Buffer, from: number, end: number): CommandName {
     for (const name of this.names) if (isAt(chunk, from, end, name.bytes)) return name;
     const sent = chunk.subarray(from, end);
@@ -254,8 +269,8 @@ function isAt(chunk: Buffer, from: number, end: number, bytes: Buffer): boolean 
 }
 
 /**
- * A line of words as Redis' inline commands have it: separated by spaces; in "double quotes" with \n, \r, \t, \b, \a, \xHH and \ before
- * anything else; in 'single quotes' with \' only.
+ * The separators of Redis's inline commands. Words may be in "double quotes", with \n, \r, \t, \b, \a, \xHH and \
+ * before any other character, or in 'single quotes', with only \'.
  */
 const SPACES = new Set([...' \t\r\n\v\f\0'].map((space) => space.charCodeAt(0)));
 const QUOTE = 0x22;
@@ -269,7 +284,7 @@ const ESCAPES = new Map([
   ['a', '\x07'],
 ]);
 
-/** Undefined when a quotation does not end, or goes on without a space behind it. */
+/** Splits an inline command. Returns undefined if a quotation is unterminated or not followed by a space. */
 export function splitWords(line: Buffer): Buffer[] | undefined {
   const words: Buffer[] = [];
   let at = 0;
@@ -292,7 +307,7 @@ export function splitWords(line: Buffer): Buffer[] | undefined {
   }
 }
 
-/** Appends what is quoted from `from` on to `word`, and returns where the quotation has ended. */
+/** Appends the quoted text that starts at `from` to `word`, and returns the offset after the closing quote. */
 function readQuotation(line: Buffer, from: number, word: number[]): number | undefined {
   const quote = line[from];
   for (let at = from + 1; at < line.length; at++) {

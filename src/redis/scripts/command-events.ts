@@ -1,32 +1,35 @@
 /**
- * What commands with a course have done, in the words of Redis' keyspace notifications. The requests that they make do not tell it: a push
- * and a trim both write pages. What those with a plan have done is in store/watch/key-events.ts.
+ * Derives Redis keyspace notifications for commands that have a handler. Their requests do not reveal the event, since
+ * a push and a trim both write pages. The events of commands with a plan are in store/watch/key-events.ts.
  */
 import type { EventClass, KeyEvent } from '../../store/requests.js';
 import { type Command, word } from '../exec/command.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { isList, type Reply } from '../resp/replies.js';
 
-/** A command, and the keys as they are around it. */
+/** A command, with access to the state of its keys before and after it. */
 export interface CommandContext {
   readonly command: Command;
-  /** Without its name, with keys as the store has them. */
+  /** The arguments without the name, with keys in the store's form. */
   readonly args: readonly Buffer[];
-  /** Whether the command has written to the key. */
+  /** Returns whether the command has written to the key. */
   readonly isWritten: (key: Buffer) => boolean;
   readonly isThere: (key: Buffer) => boolean;
-  /** What a command that only reads is answered now; undefined if it is refused. */
+  /** Runs a read-only command on the current state. Returns undefined if it is refused. */
   readonly read: (name: string, ...args: readonly Buffer[]) => Reply | undefined;
 }
 
-/** Is called before the command, and what it returns after it. */
+/** Called before the command. The function that it returns is called afterwards. */
 type Witness = (deed: CommandContext, keys: readonly Buffer[]) => (reply: Reply) => readonly KeyEvent[];
 
 const event = (of: EventClass, name: string, key: Buffer | undefined): KeyEvent[] => (key ? [{ of, name, key }] : []);
 const ifGone = ({ isThere }: CommandContext, key: Buffer | undefined): KeyEvent[] =>
   key === undefined || isThere(key) ? [] : event('g', 'del', key);
 
-/** Changes one of its keys, which ends with its last element. @param name left out: that of the command */
+/**
+ * Describes a command that changes one of its keys, which is deleted with its last element.
+ * @param name The event name. Defaults to the command's name.
+ */
 const changes =
   (of: EventClass, name?: string | ((args: readonly Buffer[]) => string)): Witness =>
   (deed, keys) =>
@@ -37,7 +40,7 @@ const changes =
     return [...event(of, eventName, key), ...ifGone(deed, key)];
   };
 
-/** As `changes`, of one that is told although it has found nothing to change. */
+/** Works like `changes`, for a command that emits its event even if it found nothing to change. */
 const touches =
   (of: EventClass): Witness =>
   (deed, [key]) => {
@@ -45,7 +48,7 @@ const touches =
     return () => (wasThere ? [...event(of, deed.command.name, key), ...ifGone(deed, key)] : []);
   };
 
-/** Puts a result in the place of the key at `index`; an empty one deletes what was there. */
+/** Describes a command that replaces the key at `index` with a result. An empty result deletes the key. */
 const stores =
   (of: EventClass, index = 0, name?: string): Witness =>
   (deed, keys) => {
@@ -86,14 +89,14 @@ const addEntry: Witness = ({ read }, keys) => {
   };
 };
 
-/** Of streams, where it answers 0 for nothing. */
+/** Describes a stream command that replies 0 if it changed nothing. */
 const counts =
   (name: (deed: CommandContext) => string): Witness =>
   (deed, [key]) =>
   (reply) =>
     reply === 0 ? [] : event('t', name(deed), key);
 
-/** How many consumers a group has, by the reply of XINFO GROUPS, which does not have to read them. */
+/** Returns a group's number of consumers from the reply of XINFO GROUPS, which does not need to read them. */
 function consumersOf(groups: Reply | undefined, name: Buffer | undefined): number {
   for (const group of groups !== undefined && isList(groups) ? groups : []) {
     if (typeof group !== 'object' || group === null || !('type' in group) || group.type !== 'map') continue;
@@ -104,7 +107,7 @@ function consumersOf(groups: Reply | undefined, name: Buffer | undefined): numbe
   return 0;
 }
 
-/** Makes or removes a consumer of the group whose name is at `place` among its words. */
+/** Describes a command that creates or removes a consumer of the group whose name is the argument at `place`. */
 const ofConsumers =
   (place: (args: readonly Buffer[]) => number): Witness =>
   ({ read, args }, keys) => {
@@ -123,7 +126,7 @@ const changeGroup: Witness = (deed, keys) => {
   return (subcommand.endsWith('consumer') ? ofConsumers(() => 2) : counts(() => `xgroup-${subcommand}`))(deed, keys);
 };
 
-/** The word behind the keys, whose number is at `index`. */
+/** Returns the argument after the keys, whose number is at `index`. */
 const behindKeys = (args: readonly Buffer[], index: number): string => word(args, index + 1 + Number(args[index]));
 
 function addsToScore(args: readonly Buffer[]): boolean {
@@ -167,12 +170,15 @@ const BY_NAMES: Readonly<Record<string, Witness>> = {
   xack: () => () => [],
 };
 
-/** By the name of a command: one for each that has a course and writes. */
+/** The witnesses by command name, one for each write command that has a handler. */
 export const WITNESSES: ReadonlyMap<string, Witness> = new Map(
   Object.entries(BY_NAMES).flatMap(([names, witness]) => names.split(' ').map((name) => [name, witness] as const)),
 );
 
-/** To be called before the command. What it returns tells the events by the reply; undefined: the command has none. */
+/**
+ * Call this before the command. It returns a function that derives the events from the reply, or undefined if the
+ * command has none.
+ */
 export function witness(deed: CommandContext): ReturnType<Witness> | undefined {
   const { command, args } = deed;
   return WITNESSES.get(command.name)?.(deed, command.keysOf?.(args) ?? keysAmong(command, args));

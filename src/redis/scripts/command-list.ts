@@ -1,4 +1,4 @@
-/** The commands of a transaction, one after the other on a copy of their keys. */
+/** Runs the commands of a transaction in sequence on an overlay of their keys. */
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -13,12 +13,12 @@ import { type Protocol, type Reply, replyBytes, type ReplySink, writeReply } fro
 import { commandTimeSliced, commandWithin, type CommandsWithin, readWithin } from './commands-within.js';
 import { type CommandList, encodeReplies, listedScriptIn, type WatchedKey } from './program.js';
 
-/** What an answer takes beside its replies, at most. */
+/** The maximum overhead of a result, in addition to its replies. */
 const ANSWER_OVERHEAD_BYTES = 64 * 1024;
 const COMMANDS_A_SLICE = 64;
 
 export interface ListWithin extends CommandsWithin {
-  /** Runs a script on the same draft, and returns its encoded reply. */
+  /** Runs a script on the same overlay, and returns its encoded reply. */
   readonly runScript: (script: Script, keys: readonly Uint8Array[]) => Uint8Array;
 }
 
@@ -40,7 +40,9 @@ export function runCommands(within: ListWithin, list: CommandList, watch?: KeyWa
   }
 }
 
-/** The same in time slices. The replies of consumer commands are bounded by the delivery quota instead. */
+/**
+ * Works like `runCommands`, in time slices. The replies of consumer commands are bounded by the delivery quota instead.
+ */
 export function* runCommandsTimeSliced(within: ListWithin, list: CommandList, watch?: KeyWatch): Paced<ScriptAnswer> {
   try {
     if (isOutdated(within, list, watch)) return { encodedReply: encodeReplies('changed'), isStopped: false };
@@ -60,7 +62,7 @@ export function* runCommandsTimeSliced(within: ListWithin, list: CommandList, wa
   }
 }
 
-/** Returns undefined if the words are those of a command. */
+/** Runs a list entry that is a script. Returns undefined if the entry is a plain command. */
 function scriptReply({ runScript }: ListWithin, words: readonly Uint8Array[]): Reply | undefined {
   const listed = listedScriptIn(words);
   return listed && { type: 'written', bytes: runScript(listed.script, listed.keys) };
@@ -82,13 +84,13 @@ function isUnchanged({ draft }: CommandsWithin, watched: WatchedKey): boolean {
   return stamp !== undefined && bytesEqual(stamp, watched.stamp) && found.expiresAtMs === watched.expiresAtMs;
 }
 
-/** @param maxBytes what the link to the asking node carries */
+/** @param maxBytes The most that the link to the requesting node can carry. */
 function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswer {
   const encodedReply = encodeReplies(replies);
   return encodedReply.length > maxBytes ? tooLarge() : { encodedReply, isStopped: false };
 }
 
-/** Whether the first of those keys that has elements has none beyond one for each client who waits for it. */
+/** Returns whether the first non-empty key has no more elements than there are clients blocked on it. */
 function isReservedForWaiters(
   within: CommandsWithin,
   keys: readonly Uint8Array[],

@@ -1,4 +1,7 @@
-/** Commands as scripts and transactions run them where their keys are, on a copy of these: those about single keys, and a few about none. */
+/**
+ * Runs commands for scripts and transactions, on an overlay at the node that owns their keys. It supports the commands
+ * on individual keys, and a few that have no keys.
+ */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -41,43 +44,43 @@ import { type ScriptScope, textOf } from './program.js';
 import type { PublishedMessage } from './published.js';
 
 interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
-  /** Of what follows: a script may choose another one. */
+  /** The database for subsequent commands. A script may select another one. */
   database: number;
   readonly isHere: BuiltKeys;
-  /** For KEYS. */
+  /** Returns the key lists for KEYS. */
   readonly lists: () => KeyLists;
 }
 
 export interface CommandsWithin extends HandlerContext {
   readonly quota: DeliveryQuota;
   readonly onWrite: OnWrite;
-  /** By their names in lower case. */
+  /** The commands by lower-case name. */
   readonly table: ReadonlyMap<string, Command>;
   readonly draft: TransactionOverlay;
-  /** Those that may be used, as the store knows them. */
+  /** The keys that may be used, in the store's form. */
   readonly keys: Set<string>;
-  /** Of a script that may use others. */
+  /** Set for a script that may also use undeclared keys. */
   readonly scope?: WiderScope | undefined;
   isReadOnly: boolean;
-  /** What is too large ends all of them: it is no reply. */
+  /** If set, a command that is too large aborts all of them instead of producing an error reply. */
   readonly refusesLarge?: true;
   readonly nowMs: number;
-  /** What is published, for whoever hands it on; undefined: nobody does. */
+  /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
   readonly published?: PublishedMessage[] | undefined;
-  /** What has happened to keys; undefined: nobody listens. */
+  /** Collects keyspace events. Undefined if there are no subscribers. */
   readonly events?: KeyEvent[] | undefined;
-  /** Is told how many bytes a command has had to handle, and about how many fields. */
+  /** Called with the number of bytes that a command processed, and the approximate number of fields. */
   readonly onBytes?: (bytes: number, fields: number) => void;
-  /** Is told whenever a command has worked on many items without asking anything. */
+  /** Called whenever a command has processed many items without making a request. */
   readonly onPause?: (() => void) | undefined;
 }
 
 const USUAL_FIELD_BYTES = 32;
 
-/** What is about all keys, and so of no use where only a few are at hand. */
+/** The commands on the whole keyspace, which are useless where only a few keys are available. */
 const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
 
-/** Carries a command out. What fails is a reply. */
+/** Executes a command. A failure is returned as an error reply. */
 export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): Reply {
   try {
     const [command, words] = [commandOf(within, all), all.slice(1)];
@@ -100,7 +103,7 @@ export function commandWithin(within: CommandsWithin, all: readonly Buffer[]): R
   }
 }
 
-/** The same, with the pauses that its course makes. */
+/** Works like `commandWithin`, but yields at the handler's pauses. */
 export function* commandTimeSliced(within: CommandsWithin, all: readonly Buffer[]): Paced<Reply> {
   try {
     const command = commandOf(within, all);
@@ -113,13 +116,16 @@ export function* commandTimeSliced(within: CommandsWithin, all: readonly Buffer[
   }
 }
 
-/** Counts the reply of a consumer command. @throws DeliveryTooLarge */
+/**
+ * Counts the reply of a consumer command against the quota.
+ * @throws DeliveryTooLarge if the quota is exceeded.
+ */
 function delivered({ quota }: CommandsWithin, { delivers }: Command, reply: Reply): Reply {
   if (delivers !== undefined) quota.onDelivered(replyBytes(reply));
   return reply;
 }
 
-/** @throws CommandError */
+/** @throws CommandError if the command is unknown, has the wrong arity or writes in a read-only script. */
 function commandOf({ table, isReadOnly, onWrite }: CommandsWithin, all: readonly Buffer[]): Command {
   const name = textOf(all[0] ?? EMPTY_BYTES).toLowerCase();
   const command = table.get(name);
@@ -146,7 +152,7 @@ function failed({ refusesLarge }: CommandsWithin, error: unknown): Reply {
   return failureReply(error, true);
 }
 
-/** Nobody knows yet how many will get it. */
+/** Queues a message and replies 0, since the number of recipients is not known yet. */
 function publish({ published, isReadOnly }: CommandsWithin, name: string, args: readonly Buffer[]): Reply {
   if (isReadOnly) throw new CommandError('ERR Write commands are not allowed from read-only scripts.');
   if (published === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
@@ -177,7 +183,7 @@ function follow(within: CommandsWithin, command: Command, args: readonly Buffer[
   return onReply(driveHandler(handler, ask, onPause));
 }
 
-/** The way of a course to its keys, on which is noted what happens to them. */
+/** Executes a handler's requests while recording the resulting keyspace events. */
 interface Witnessed {
   readonly execute: (request: KeyRequest) => KeyReply;
   readonly onReply: (reply: Reply) => Reply;
@@ -208,8 +214,9 @@ function witnessed(within: CommandsWithin, command: Command, args: readonly Buff
 }
 
 /**
- * A look at keys that no client has asked for. Undefined if it is refused, as for a key of another type: the client's own command will say why.
- * @param args with keys as the store has them
+ * Runs a read that no client requested. Returns undefined if it is refused, as for a key of another type; the client's
+ * own command then reports why.
+ * @param args The arguments, with keys in the store's form.
  */
 export function readWithin(within: CommandsWithin, name: string, args: readonly Buffer[]): Reply | undefined {
   const { plan, handler } = within.table.get(name) ?? {};
@@ -237,7 +244,7 @@ function executeOne({ draft, onBytes, refusesLarge }: CommandsWithin, request: K
   return reply;
 }
 
-/** What is too large to be written in the end is refused before it takes long. */
+/** Refuses a change that would be too large to write, before much time is spent on it. */
 function checkChange(request: Extract<KeyRequest, { readonly type: 'change-hash' }>): void {
   const bytes = requestBytes(request);
   const most = request.change.type === 'remove' ? LIMITS.maxHashChangeBytes : LIMITS.maxTransactionBytes;
@@ -267,7 +274,7 @@ function isThere({ draft }: CommandsWithin, key: Uint8Array): boolean {
   return found.type === 'inspect' && found.found;
 }
 
-/** For the rest of the script. */
+/** Selects the database for the rest of the script. */
 function select({ scope }: CommandsWithin, [index]: readonly Buffer[]): Reply {
   const database = index === undefined ? 0 : databaseNumber(index);
   if (database > 0 && scope?.isCluster !== false) {
@@ -277,7 +284,11 @@ function select({ scope }: CommandsWithin, [index]: readonly Buffer[]): Reply {
   return OK;
 }
 
-/** One that a script has built has to lie with those that it declares, and is held against the rights of its user. @throws CommandError, KeyNeeded */
+/**
+ * Checks that a key may be used. A key that a script builds must be in the same hash slot as its declared keys, and is
+ * checked against its user's permissions.
+ * @throws CommandError or KeyNeeded
+ */
 function requireUsable({ keys, scope }: CommandsWithin, key: Uint8Array): void {
   if (!isStorableKey(key)) return;
   if (scope !== undefined && mayUseKey(scope, nameOf(key)) && scope.isHere(key)) return;

@@ -1,4 +1,4 @@
-/** The scripts that were used last, compiled. A batch names them by their SHA-1 digest. */
+/** Caches the most recently used scripts in compiled form. A batch names them by their SHA-1 digest. */
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 import type { Interpreter } from '../../lua/interpreter.js';
@@ -6,20 +6,20 @@ import type { LuaFunction } from '../../lua/values.js';
 import { CommandError } from '../exec/command.js';
 import { shebangFlags } from './shebang.js';
 
-/** The bound on their text: as functions they take a few hundred times as much. */
+/** The limit on their total source size. Compiled, they take a few hundred times as much memory. */
 const MOST_COMPILED_BYTES = 256 * 1024;
 
 export interface Compiled {
   readonly run: LuaFunction;
-  /** Undefined if it has no shebang. */
+  /** The script's flags, or undefined if it has no shebang. */
   readonly flags: readonly string[] | undefined;
 }
 
 export class CompiledScripts {
   private readonly interpreter: Interpreter;
-  /** By their text, the least recently used one first. */
+  /** The compiled scripts by source text, least recently used first. */
   private readonly compiled = new Map<string, Compiled>();
-  /** Their texts by their digests. */
+  /** The source texts by digest. */
   private readonly sources = new Map<string, string>();
   private bytes = 0;
 
@@ -31,7 +31,10 @@ export class CompiledScripts {
     return this.sources.get(digest);
   }
 
-  /** Compiles the script unless it is known. @throws CompileError, CommandError */
+  /**
+   * Compiles the script unless it is cached.
+   * @throws CompileError or CommandError if the script is invalid or too large.
+   */
   get(source: string): Compiled {
     const { compiled } = this;
     const known = compiled.get(source);

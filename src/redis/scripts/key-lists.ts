@@ -1,6 +1,7 @@
 /**
- * KEYS in a script. To go through all keys takes many turns, and a script has one. So a script that asks for a list which has not come with it is given an
- * empty one, and leaves nothing behind but the patterns that it has asked for; whoever has sent it makes the lists, and sends it again with them.
+ * Implements KEYS in scripts. Scanning all keys takes many event-loop iterations, and a script has only one. A script
+ * that requests a list that was not sent with it therefore gets an empty one, and its only result is the patterns that
+ * it requested. The sending node builds those lists and sends the script again with them.
  */
 import { fromLatin1, toHex } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -13,14 +14,14 @@ import { type KeyList, type ScriptScope, textOf } from './program.js';
 
 export type WantedList = Omit<KeyList, 'names'>;
 
-/** Of one run: each name in the database is held against all of them. */
+/** The maximum number of patterns per run, since every key in the database is matched against all of them. */
 const MOST_WANTED = 256;
-/** An error as any other, for a node that does not know it. */
+/** The prefix of a request for key lists. To a node that does not know it, it is an ordinary error. */
 const WANTED = '-ERR the script has to come with lists of keys:';
 
 const titleOf = ({ database, pattern }: WantedList): string => `${database}:${toHex(pattern)}`;
 
-/** Those of one run of a script. */
+/** The key lists of one run of a script. */
 export class KeyLists {
   private readonly scope: ScriptScope;
   private readonly draft: TransactionOverlay;
@@ -33,12 +34,15 @@ export class KeyLists {
     this.lists = new Map(scope.lists?.map((list) => [titleOf(list), list]));
   }
 
-  /** What is told in place of the script's reply; undefined: it has had all that it asked for. */
+  /** The result that replaces the script's reply, or undefined if the script got every list that it requested. */
   get encodedReply(): Uint8Array | undefined {
     return this.wanted.size === 0 ? undefined : fromLatin1(`${WANTED} ${[...this.wanted].join(' ')}\r\n`);
   }
 
-  /** As they were listed, with what the draft knows better. @param onWork is told how many names were looked at */
+  /**
+   * Returns the listed keys, corrected by what the overlay knows.
+   * @param onWork Called with the number of names examined.
+   */
   find(asked: WantedList, onWork: (names: number) => void): readonly Uint8Array[] {
     const list = this.lists.get(titleOf(asked));
     if (list === undefined) {
@@ -59,7 +63,7 @@ export class KeyLists {
   }
 }
 
-/** Undefined: it is the script's reply. */
+/** Returns the lists that a script requested, or undefined if `encodedReply` is its real reply. */
 export function wantedLists(encodedReply: Uint8Array): readonly WantedList[] | undefined {
   if (encodedReply[0] !== WANTED.charCodeAt(0) || textOf(encodedReply.subarray(0, WANTED.length)) !== WANTED)
     return undefined;
@@ -71,8 +75,9 @@ export function wantedLists(encodedReply: Uint8Array): readonly WantedList[] | u
 }
 
 /**
- * Those that there are, and the wanted ones, by one pass through each database.
- * @param namesIn those that the client may know. @throws CommandError
+ * Returns the existing lists plus the wanted ones, with one pass through each database.
+ * @param namesIn Yields the key names that the client may see.
+ * @throws CommandError if the lists are too large.
  */
 export async function makeLists(
   before: readonly KeyList[],

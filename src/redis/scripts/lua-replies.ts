@@ -1,4 +1,4 @@
-/** What scripts give and are given: between values of Lua and replies, in both versions of the protocol, by the rules of Redis. */
+/** Converts between Lua values and replies in both protocol versions, by Redis's rules. */
 import { LIMITS } from '../../base/limits.js';
 import { integerOf } from '../../lua/format.js';
 import { general } from '../../lua/number-text.js';
@@ -7,20 +7,20 @@ import { doubleText } from '../resp/doubles.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import { textOf } from './program.js';
 
-/** The result of a script is larger than it may be. */
+/** Signals that a script's result exceeds the size limit. */
 export class AnswerTooLong extends Error {}
 
-/** So that a table that contains itself ends. */
+/** The nesting limit, which stops a table that contains itself. */
 const MOST_LEVELS = 100;
-/** Of a value that is written. */
+/** The minimum encoded size of a value. */
 const LEAST_BYTES = 4;
 const DOUBLE_DIGITS = 17;
 
 /**
- * What a script has returned, as it is written to the client: Latin-1.
- * @param own the version that the script has chosen: from 3 on, true and false are values of their own
- * @param maxBytes the bound on its strings, with a few bytes for each value
- * @throws AnswerTooLong
+ * Encodes a script's return value for the client, as Latin-1.
+ * @param own The protocol version that the script has chosen. From 3 on, true and false are distinct types.
+ * @param maxBytes The limit on the size of its strings, plus a few bytes per value.
+ * @throws AnswerTooLong if the result exceeds the limit.
  */
 export function luaReply(
   value: Value,
@@ -108,7 +108,10 @@ function entriesOf(table: LuaTable): (readonly [Value, Value])[] {
   return entries;
 }
 
-/** What a command has answered, as the script sees it. @param own the version that the script has chosen */
+/**
+ * Converts a command's reply into the value that the script sees.
+ * @param own The protocol version that the script has chosen.
+ */
 export function luaValue(reply: Reply, own: Protocol): Value {
   if (reply === null) return own === 3 ? undefined : false;
   if (typeof reply === 'number') return reply;
@@ -117,7 +120,7 @@ export function luaValue(reply: Reply, own: Protocol): Value {
   return reply instanceof Uint8Array ? textOf(reply) : composedValue(reply, own);
 }
 
-/** By itself: the functions that it makes would cost every plain reply their memory. */
+/** This is a separate function so that plain replies do not pay for allocating its closures. */
 function composedValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, own: Protocol): Value {
   const list = (items: readonly Reply[]): LuaTable => new LuaTable(items.map((item) => luaValue(item, own)));
   if (isList(reply)) return list(reply);

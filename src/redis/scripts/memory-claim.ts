@@ -5,7 +5,7 @@
  */
 import { type Command, word } from '../exec/command.js';
 
-/** Is told of each write command of one script or list of commands. */
+/** Called for each write command of one script or list of commands. */
 export type OnWrite = (command: Command, words: readonly Buffer[]) => void;
 
 export class MemoryClaim {
@@ -16,7 +16,7 @@ export class MemoryClaim {
     if (deniesOom(command, words)) this.mayUseReserve = false;
   };
 
-  /** @param flags those of the shebang; undefined if the script has none */
+  /** @param flags The shebang's flags, or undefined if the script has no shebang. */
   forScript(flags: readonly string[] | undefined): OnWrite {
     let hasWritten = false;
     return (command, words) => {
@@ -27,7 +27,7 @@ export class MemoryClaim {
   }
 }
 
-/** @param words the name and the arguments */
+/** @param words The command's name and arguments. */
 function deniesOom({ name, flags }: Command, words: readonly Buffer[]): boolean {
   // Redis flags the subcommands of XGROUP one by one.
   return name === 'xgroup' ? word(words, 1).startsWith('create') : flags.includes('denyoom');

@@ -1,4 +1,4 @@
-/** What a node has for the scripts of all its Redis clients. */
+/** Holds a node's scripting state, shared by all its Redis clients. */
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { COMMANDS } from '../commands/command-table.js';
 import { PlainScripts } from './plain-scripts.js';
@@ -10,7 +10,10 @@ export class NodeScripts {
   readonly texts = new ScriptTexts();
   readonly plain = new PlainScripts(COMMANDS);
   readonly engine: ScriptRunner;
-  /** Asks the other nodes for a text. @param digest SHA-1, in lower case */
+  /**
+   * Fetches a script's source from the other nodes.
+   * @param digest The SHA-1 in lower case.
+   */
   findElsewhere: (digest: string) => Promise<Uint8Array | undefined> = () => Promise.resolve(undefined);
 
   constructor(log: ScriptLog, watch?: KeyWatch) {

@@ -1,26 +1,30 @@
 /**
- * Scripts of which their text says that they use no other keys than those that they declare: every call in them is written `redis.call('GET', KEYS[1])`.
- * They let the commands of their connection for other keys go by. Any other may build keys, and so keeps its place among all.
+ * Detects scripts whose source shows that they use only their declared keys, because every call has the form
+ * `redis.call('GET', KEYS[1])`. The connection's commands for other keys may overtake such a script. Any other script
+ * may build key names, and so stays ordered with all commands.
  */
 import type { Command } from '../exec/command.js';
 import { textOf } from './program.js';
 
-/** `redis` wherever it stands, with the command and what follows where that is a declared key. */
+/**
+ * Matches every occurrence of `redis`, along with the command and the following character if its first argument is a
+ * declared key.
+ */
 const USE =
   /\bredis\b(?:\s*\.\s*(?:p?call\s*\(\s*(['"])(\w+)\1\s*,\s*KEYS\s*\[\s*\d+\s*\]\s*([,)])|(?:status|error)_reply\b|sha1hex\b|log\b|LOG_))?/g;
-/** By which a script comes to `redis` without the word. */
+/** Matches the ways in which a script can reach `redis` without naming it. */
 const DETOURS = /\b(?:_G|load\w*|[gs]etfenv)\b/;
 
 export class PlainScripts {
   private readonly table: ReadonlyMap<string, Command>;
   private readonly known = new WeakMap<Uint8Array, boolean>();
 
-  /** @param table the commands that scripts may call */
+  /** @param table The commands that scripts may call. */
   constructor(table: ReadonlyMap<string, Command>) {
     this.table = table;
   }
 
-  /** @param text what is found out is remembered as long as it is kept */
+  /** @param text The script's source. The result is cached for as long as this buffer is alive. */
   has(text: Uint8Array): boolean {
     let isPlain = this.known.get(text);
     if (isPlain === undefined) {
@@ -46,7 +50,7 @@ export class PlainScripts {
   }
 }
 
-/** Whether options of the command can name more keys, as in ZUNIONSTORE, MOVE or SORT with BY. */
+/** Returns whether the command's options can name further keys, as in ZUNIONSTORE, MOVE or SORT with BY. */
 function mayUseUnlistedKeys({ findKeys, keysOf, buildsKeys }: Command): boolean {
   return findKeys !== undefined || keysOf !== undefined || buildsKeys !== undefined;
 }

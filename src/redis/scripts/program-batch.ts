@@ -1,8 +1,9 @@
 /**
- * Several programs (program.ts) as one, from cluster version 5 on. Scripts are named by their SHA-1: those of BullMQ have up to 41 KB.
+ * Encodes several programs (program.ts) as one batch, from cluster version 5 on. Scripts are named by their SHA-1,
+ * since those of BullMQ are up to 41 KB.
  *
- *   batch := 128(1 byte) (reads only(1 byte) digest(length, bytes) count(varint) place of a key(varint)* program(length, bytes))*
- *   told  := 3(1 byte) (length, bytes)*            anything else: nothing is done, and they are to come one by one, with their texts
+ *   batch   := 128(1 byte) (read-only(1 byte) digest(length, bytes) count(varint) key index(varint)* program(length, bytes))*
+ *   results := 3(1 byte) (length, bytes)*            anything else: nothing was done; resend them one by one, with their sources
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -10,14 +11,14 @@ import type { Script } from '../../store/requests.js';
 import { textOf } from './program.js';
 
 export interface BatchedProgram extends Script {
-  /** Of a script whose text is left out; else empty. */
+  /** The digest of a script whose source is omitted, and otherwise empty. */
   readonly digest: string;
-  /** Of its keys among those of the batch. */
+  /** The indexes of its keys among those of the batch. */
   readonly places: readonly number[];
 }
 
 const BATCH_SIGN = 128;
-/** Neither a reply nor what a list of commands tells begins so. */
+/** No reply and no result of a command list begins with this byte. */
 const TOLD_SIGN = 3;
 
 export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
@@ -34,7 +35,10 @@ export function encodeBatch(programs: readonly BatchedProgram[]): Uint8Array {
   return writer.written();
 }
 
-/** Undefined: it is a single one. Views. @throws MalformedBytes */
+/**
+ * Decodes a batch into views of `bytes`, or returns undefined for a single program.
+ * @throws MalformedBytes
+ */
 export function decodeBatch(bytes: Uint8Array): readonly BatchedProgram[] | undefined {
   if (bytes[0] !== BATCH_SIGN) return undefined;
   const reader = new ByteReader(bytes.subarray(1));
@@ -56,7 +60,7 @@ export function encodeBatchResults(all: readonly Uint8Array[]): Uint8Array {
   return writer.written();
 }
 
-/** What each has told; undefined: nothing is done. Views. */
+/** Returns views of each program's result, or undefined if nothing was done. */
 export function decodeBatchResults(encodedReply: Uint8Array): readonly Uint8Array[] | undefined {
   if (encodedReply[0] !== TOLD_SIGN) return undefined;
   const reader = new ByteReader(encodedReply.subarray(1));

@@ -1,6 +1,6 @@
 /**
- * What travels to the node that leads some keys, to run there all at once: a script, or the commands of a transaction of which some decide by what
- * they read. Everything but the keys.
+ * Encodes a program, which is sent to the node that owns its keys and runs there atomically. It is either a script, or
+ * the commands of a transaction of which some depend on what they read. A program holds everything except the keys.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -11,31 +11,37 @@ import type { Protocol } from '../resp/replies.js';
 export interface Program {
   readonly text: Uint8Array;
   readonly args: readonly Uint8Array[];
-  /** Of the client. */
+  /** The client's protocol version. */
   readonly protocol: Protocol;
-  /** Whoever has asked for it hands on what it publishes. */
+  /** Whether the requesting node will send on the messages that the script publishes. */
   readonly mayPublish?: boolean;
-  /** Left out where a node of an earlier release may have to run it: then it uses only keys that it declares, of database 0. */
+  /**
+   * Omitted if a node of an earlier release may have to run the script, which can then use only its declared keys, in
+   * database 0.
+   */
   readonly scope?: ScriptScope;
 }
 
-/** What a script may use beside the keys that it declares: others that lie with them, and have one of these prefixes if there are some. */
+/**
+ * Describes what a script may use besides its declared keys: other keys in the same hash slot that have one of these
+ * prefixes, if any are given.
+ */
 export interface ScriptScope {
-  /** Of the client. */
+  /** The client's database. */
   readonly database: number;
-  /** Of Redis Cluster, whose clients have database 0 alone. */
+  /** Whether the client uses the Redis Cluster port, which has only database 0. */
   readonly isCluster: boolean;
-  /** How many keys it has declared; what comes with them beyond that says only where it runs. */
+  /** The number of declared keys. Any further key sent with them only determines where the script runs. */
   readonly declared: number;
   readonly prefixes: readonly Uint8Array[];
-  /** For its calls of KEYS (key-lists.ts). */
+  /** The results for the script's KEYS calls (key-lists.ts). */
   readonly lists?: readonly KeyList[] | undefined;
   /** Declared keys that are empty or too long to be sent as keys; `declared` does not count them. From cluster version 7 on. */
   readonly unstorable?: readonly UnstorableKey[] | undefined;
 }
 
 export interface UnstorableKey {
-  /** Its position in KEYS, counted from 0. */
+  /** The key's 0-based position in KEYS. */
   readonly place: number;
   readonly name: Uint8Array;
 }
@@ -84,25 +90,32 @@ export interface WatchedKey extends SeenKey {
 }
 
 export interface CommandList {
-  /** Nothing is done unless they are still so. */
+  /** Nothing is applied unless these keys are unchanged. */
   readonly watched: readonly WatchedKey[];
-  /** Nor if what these have is needed for clients that wait for them. From cluster version 5 on. */
+  /**
+   * Nothing is applied if the elements of these keys are needed by clients blocked on them. From cluster version 5 on.
+   */
   readonly yields?: readonly Uint8Array[] | undefined;
-  /** Each with its name in front. From cluster version 7 on, also scripts (`listedScript`). */
+  /**
+   * The commands, each starting with its name. From cluster version 7 on, entries may also be scripts (`listedScript`).
+   */
   readonly commands: readonly (readonly Uint8Array[])[];
-  /** Of the client. */
+  /** The client's protocol version. */
   readonly protocol: Protocol;
 }
 
-/** Are added to the protocol. */
+/** The flags that are added to the protocol version in the first byte. */
 const UNSTORABLE_SIGN = 4;
 const KEY_LISTS_SIGN = 8;
 const LIST_SIGN = 16;
 const PUBLISHES_SIGN = 32;
 const SCOPE_SIGN = 64;
-/** In place of a database. */
+/** Stands for a Redis Cluster client in place of a database number. */
 const CLUSTER = 255;
-/** Where the text of a script is: nodes that know no lists take it for one, quote this, and do nothing. */
+/**
+ * Takes the place of a script's source. Nodes that do not know command lists treat it as a script, quote it in an error
+ * and do nothing.
+ */
 const LIST_TEXT = fromLatin1('#!upgrade-all-nodes-first\n');
 
 export function encodeCommands({ watched, yields = [], commands, protocol }: CommandList): Uint8Array {
@@ -124,12 +137,15 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
   return encoded({ text: LIST_TEXT, args: [writer.finish(), ...yields], protocol }, LIST_SIGN);
 }
 
-/** A script as an entry of a list of commands: an empty name, whether it only reads, its program and its declared keys. */
+/**
+ * Encodes a script as an entry of a command list: an empty name, whether it only reads, its program and its declared
+ * keys.
+ */
 export function listedScript({ program, readsOnly }: Script, keys: readonly Uint8Array[]): readonly Uint8Array[] {
   return [EMPTY_BYTES, Uint8Array.of(Number(readsOnly)), program, ...keys];
 }
 
-/** The inverse of `listedScript`; undefined for the words of a command. */
+/** Reverses `listedScript`. Returns undefined for a plain command. */
 export function listedScriptIn(
   words: readonly Uint8Array[],
 ): { readonly script: Script; readonly keys: readonly Uint8Array[] } | undefined {
@@ -138,7 +154,10 @@ export function listedScriptIn(
   return { script: { program, readsOnly: flag?.[0] === 1 }, keys: words.slice(3) };
 }
 
-/** Views of `bytes`. @throws MalformedBytes */
+/**
+ * Decodes a program into views of `bytes`.
+ * @throws MalformedBytes
+ */
 export function decodeProgram(bytes: Uint8Array): Program | CommandList {
   const reader = new ByteReader(bytes);
   const sign = reader.uint8();
@@ -197,15 +216,15 @@ function seenIn(reader: ByteReader): SeenKey {
   return { key, version, expiresAtMs: end === 0 ? null : end - 1 };
 }
 
-/** What a script tells that may get through if it runs in turns (store/scripts.ts). */
+/** The result of a script that may succeed if it is time-sliced (store/scripts.ts). */
 export const TOO_MUCH_AT_ONCE = fromLatin1(
   '-ERR the script takes too much time and was stopped, over many keys or elements; nothing is done\r\n',
 );
 
-/** What a list of commands has come to, in front of the replies. */
+/** The outcome byte of a command list, which precedes the replies. */
 const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4 } as const;
 
-/** Whether a script or a list of commands was stopped for its size, so that another way to run it may succeed. */
+/** Returns whether a script or a command list was stopped for its size, so that another way to run it may succeed. */
 export function isTooMuch(encodedReply: Uint8Array): boolean {
   // The result of a script that has published begins with the same byte (published.ts), but is longer.
   return (
@@ -213,31 +232,40 @@ export function isTooMuch(encodedReply: Uint8Array): boolean {
   );
 }
 
-/** Precedes a program that has a delivery limit, behind the sign of a long script if there is one. From cluster version 7 on. */
+/**
+ * Precedes a program that has a delivery limit, after the marker of a long script if there is one. From cluster version
+ * 7 on.
+ */
 const LIMIT_SIGN = 130;
 
 export function withDeliveryLimit(program: Uint8Array, limit: number): Uint8Array {
   return new ByteWriter(program.length + 8).uint8(LIMIT_SIGN).varint(limit).raw(program).finish();
 }
 
-/** The inverse of `withDeliveryLimit`; the limit is Infinity if there is none. Returns a view. @throws MalformedBytes */
+/**
+ * Reverses `withDeliveryLimit`, and returns a view of the program. The limit is Infinity if there is none.
+ * @throws MalformedBytes
+ */
 export function splitDeliveryLimit(bytes: Uint8Array): { readonly program: Uint8Array; readonly limit: number } {
   if (bytes[0] !== LIMIT_SIGN) return { program: bytes, limit: Infinity };
   const reader = new ByteReader(bytes.subarray(1));
   return { limit: reader.varint(), program: reader.raw(reader.remaining) };
 }
 
-/** The result of a program whose delivery limit cut no command short. It has no effect, because it would be refused as before. */
+/**
+ * Encodes the result of a program whose delivery limit cut no command short. The program has no effect, because it
+ * would be refused as before.
+ */
 export function encodeLimitUnused(largestDelivery: number): Uint8Array {
   return new ByteWriter().uint8(OUTCOME.limitUnused).varint(largestDelivery).finish();
 }
 
-/** The inverse of `encodeLimitUnused`; undefined for any other result. */
+/** Reverses `encodeLimitUnused`. Returns undefined for any other result. */
 export function largestDeliveryIn(encodedReply: Uint8Array): number | undefined {
   return encodedReply[0] === OUTCOME.limitUnused ? new ByteReader(encodedReply.subarray(1)).varint() : undefined;
 }
 
-/** @param replies as they are written to the client; else why nothing is done */
+/** @param replies The replies in wire format, or the reason why nothing was done. */
 export function encodeReplies(replies: readonly Uint8Array[] | 'changed' | 'tooLarge'): Uint8Array {
   if (typeof replies === 'string') return Uint8Array.of(OUTCOME[replies]);
   const writer = new ByteWriter(replies.reduce((sum, { length }) => sum + length + 5, 8));
@@ -246,7 +274,7 @@ export function encodeReplies(replies: readonly Uint8Array[] | 'changed' | 'tooL
   return writer.finish();
 }
 
-/** `refused`: the error in place of all replies, as it is written to the client. */
+/** The result of a command list. `refused` is a single error in wire format that replaces all replies. */
 export type CommandReplies = readonly Uint8Array[] | 'changed' | 'tooLarge' | { readonly refused: Uint8Array };
 
 export function decodeReplies(encodedReply: Uint8Array): CommandReplies {
@@ -257,7 +285,7 @@ export function decodeReplies(encodedReply: Uint8Array): CommandReplies {
   return listIn(new ByteReader(encodedReply.subarray(1)), bytesIn);
 }
 
-/** Bytes as strings of Lua: as toLatin1 (base/bytes.ts), faster for long ones. */
+/** Converts bytes to a Lua string like toLatin1 (base/bytes.ts), but faster for long inputs. */
 export function textOf(bytes: Uint8Array): string {
   if (bytes.length <= 64) return toLatin1(bytes);
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');

@@ -1,6 +1,6 @@
 /**
- * What a script publishes leaves when all that it has written is done, and once, however often it had to run: so it travels in front of the script's reply, to
- * the node that has asked for it.
+ * Carries a script's published messages to the requesting node, in front of the script's reply. They are thus sent only
+ * after all its writes are done, and only once however often it had to run.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -11,10 +11,10 @@ export interface PublishedMessage {
   readonly data: Uint8Array;
 }
 
-/** No reply begins so. */
+/** No reply begins with this byte. */
 const MESSAGES_SIGN = 0;
 
-/** The reply alone if nothing was published. */
+/** Prepends the messages to the reply. Returns the reply unchanged if there are none. */
 export function withMessages(reply: Uint8Array, messages: readonly PublishedMessage[]): Uint8Array {
   if (messages.length === 0) return reply;
   const writer = new ByteWriter().uint8(MESSAGES_SIGN).varint(messages.length);
@@ -27,7 +27,10 @@ export function withMessages(reply: Uint8Array, messages: readonly PublishedMess
   return writer.raw(reply).finish();
 }
 
-/** Views of `encodedReply`. @throws MalformedBytes */
+/**
+ * Splits off the messages, and returns views of `encodedReply`.
+ * @throws MalformedBytes
+ */
 export function messagesIn(encodedReply: Uint8Array): {
   readonly reply: Uint8Array;
   readonly messages: readonly PublishedMessage[];

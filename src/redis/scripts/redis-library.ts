@@ -1,4 +1,4 @@
-/** `redis` in scripts: commands, and what helps with their replies. */
+/** Implements the `redis` table of scripts: command calls and reply helpers. */
 import { createHash } from 'node:crypto';
 import type { Logger } from '../../base/log.js';
 import type { Arguments, Builtin } from '../../lua/arguments.js';
@@ -9,17 +9,17 @@ import { mapPaced, type Paced } from '../exec/pacing.js';
 import { isError, isList, type Protocol, type Reply } from '../resp/replies.js';
 import { luaValue } from './lua-replies.js';
 
-/** Where `redis.log` goes, and defects. */
+/** The logger for `redis.log` and for internal errors. */
 export type ScriptLog = Pick<Logger, 'debug' | 'info' | 'warn' | 'error'>;
 
-/** What the running script may ask of the program around. */
+/** The services that the host provides to the running script. */
 export interface ScriptHost {
-  /** Carries a command out. What fails is a reply. */
+  /** Executes a command. A failure is returned as an error reply. */
   command(words: readonly Buffer[]): Reply;
-  /** The same for a script that runs in turns. */
+  /** Works like `command`, for a time-sliced script. */
   commandTimeSliced(words: readonly Buffer[]): Paced<Reply>;
   readonly log: ScriptLog;
-  /** In which commands answer. */
+  /** The protocol version of the commands' replies. */
   protocol: Protocol;
 }
 
@@ -34,14 +34,14 @@ export const REDIS_CONSTANTS = {
 } as const;
 
 const DIGITS = 17;
-/** What a command takes, in the time of those, and each of its words. */
+/** The cost in steps of a command and of each of its arguments. */
 const COMMAND_STEPS = 40;
 const WORD_STEPS = 20;
-/** A string in a list that is answered. */
+/** The cost in steps of each string in a list reply. */
 const ITEM_STEPS = 5;
 const BYTES_A_STEP = 4;
 
-/** Up to here a loop is faster than the call into the engine. */
+/** Up to this length a loop is faster than a native call. */
 const SHORT_WORD = 48;
 
 function bytesOf(text: string): Buffer {
@@ -62,9 +62,9 @@ function raised(args: Arguments, err: string): LuaError {
   return new LuaError(LuaTable.of({ err }), args.machine.line);
 }
 
-/** @param host the one whose script runs */
+/** @param host Returns the host of the running script. */
 export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Builtin>> {
-  /** Or why they are none. */
+  /** Converts Lua arguments to command arguments, or returns the reason why they are invalid. */
   const wordsOf = (args: Arguments): readonly Buffer[] | Refusal => {
     const { values, machine } = args;
     const words: Buffer[] = [];
@@ -97,7 +97,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     });
     return [new LuaTable(items)];
   };
-  /** @param raises what fails is an error of the script */
+  /** @param raises Whether a failed command raises an error in the script. */
   const call = (raises: boolean): Builtin => {
     return (args) => {
       const words = wordsOf(args);
@@ -149,7 +149,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       host().protocol = version;
       return NOTHING;
     },
-    /** Effects are replicated in any case. */
+    /** Effects are always replicated. */
     replicate_commands: () => [true],
     set_repl(args) {
       if (args.count !== 1) throw raised(args, 'ERR redis.set_repl() requires two arguments.');

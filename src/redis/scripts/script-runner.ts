@@ -1,6 +1,7 @@
 /**
- * Runs scripts on a private copy of their keys: what comes of it is a reply, and requests that carry out what they have done. Nothing is changed
- * here. A script that raises an error has done what it did before that; one that is stopped has done nothing.
+ * Runs scripts on a private overlay of their keys. The result is a reply, and the requests that apply the script's
+ * effects; nothing is changed here. A script that raises an error keeps its earlier effects, and one that is stopped
+ * has none.
  */
 import { randomInt } from 'node:crypto';
 import { MalformedBytes } from '../../base/byte-reader.js';
@@ -50,38 +51,38 @@ import { type PublishedMessage, withMessages } from './published.js';
 import { type ListWithin, runCommandsTimeSliced, runCommands } from './command-list.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
 
-/** That commands handle in the time of a step of the machine. */
+/** The number of bytes that commands process per interpreter step. */
 const BYTES_A_STEP = 128;
 const FIELD_STEPS = 16;
-/** What a field counts as, beside its bytes, in a transaction. */
+/** The overhead charged for a field in a transaction, in addition to its bytes. */
 const FIELD_BYTES = 96;
-/** So many times sooner. */
+/** The factor by which a command list that has another way to run gives up sooner. */
 const EARLY = 6;
 
-/** That one command of a script handles: some 30,000 short elements. */
+/** The most bytes that one command of a script processes without time slicing: about 30,000 short elements. */
 const MOST_BYTES_AT_ONCE = 256 * 1024;
-/** A script that is stopped after it has come upon so many keys or elements may run in turns. */
+/** A script that is stopped after touching this many keys or elements may be retried in time slices. */
 const MANY_ITEMS = 200;
-/** What it may take then for each: several times of what BullMQ needs to remove a job. */
+/** The budget per item of a time-sliced script: several times what BullMQ needs to remove a job. */
 const ITEM_STEPS = 5_000;
 const ITEM_BYTES = 2_048;
-/** A script may copy what its consumer commands hand out so many times. */
+/** How many times a script may copy what its consumer commands deliver. */
 const DELIVERY_COPIES = 4;
-/** A few milliseconds. */
+/** The size of a time slice: a few milliseconds. */
 const STEPS_A_TURN = 100_000;
 const KEYS_A_TURN = 4_096;
 
 const TOO_MUCH: ScriptAnswer = { encodedReply: TOO_MUCH_AT_ONCE, isStopped: true };
 
 export class ScriptRunner implements ScriptEngine {
-  /** Who wants to hear of keys at this node. */
+  /** The subscribers to key changes on this node. */
   watch: KeyWatch | undefined;
-  /** The version of the cluster as this node knows it, which decides the forms that are written. */
+  /** Returns the cluster version as this node knows it, which decides the stored forms that are written. */
   clusterVersion: () => number = () => FIRST_CLUSTER_VERSION;
-  /** Those of the request that runs. */
+  /** The delivery quota and memory claim of the running request. */
   private quota = new DeliveryQuota();
   private claim = new MemoryClaim();
-  /** Of the script that runs; undefined while nobody listens. */
+  /** The events of the running script; undefined while there are no subscribers. */
   private events: KeyEvent[] | undefined;
   private readonly table: ReadonlyMap<string, Command>;
   private readonly log: ScriptLog;
@@ -89,19 +90,19 @@ export class ScriptRunner implements ScriptEngine {
   private readonly interpreter = new Interpreter(randomInt(2 ** 32));
   private readonly draft = new TransactionOverlay();
   private nowMs = 0;
-  /** It is there for one script, which runs in turns. */
+  /** Whether this runner is dedicated to one time-sliced script. */
   private isLong = false;
   private isHere: BuiltKeys = () => true;
   private readonly compiled = new CompiledScripts(this.interpreter);
-  /** Items in one reply to a command of the script that runs. */
+  /** The largest number of items in a reply to a command of the running script. */
   private longestReply = 0;
-  /** Of the request that runs: steps of scripts, and bytes that lists of commands handle. */
+  /** The remaining budget of the running request: steps for scripts, and bytes for command lists. */
   private left = { steps: 0, bytes: 0 };
   private host: ScriptHost | undefined;
-  /** Of the script that runs, once it has called KEYS. */
+  /** The key lists of the running script, set once it has called KEYS. */
   private lists: KeyLists | undefined;
 
-  /** @param table the commands that scripts may call */
+  /** @param table The commands that scripts may call. */
   constructor(
     table: ReadonlyMap<string, Command>,
     log: ScriptLog,
@@ -132,7 +133,7 @@ export class ScriptRunner implements ScriptEngine {
     return events === undefined ? answer : { ...answer, events };
   }
 
-  /** What a script has made of lists of keys that were not there does not count. */
+  /** Discards the result of a script that used key lists which were not available. */
   private unlessWanting(answer: ScriptAnswer): ScriptAnswer {
     const encodedReply = this.lists?.encodedReply;
     this.lists = undefined;
@@ -146,7 +147,7 @@ export class ScriptRunner implements ScriptEngine {
     return this.claim.mayUseReserve && this.knowsConsumerForms ? { ...answer, mayUseReserve: true } : answer;
   }
 
-  /** Starts the accounts of a request, and returns its program without the delivery limit. */
+  /** Resets the per-request accounting, and returns the request's program without the delivery limit. */
   private beginRequest(bytes: Uint8Array): Uint8Array {
     const { program, limit } = splitDeliveryLimit(bytes);
     this.quota = new DeliveryQuota(limit);
@@ -186,7 +187,7 @@ export class ScriptRunner implements ScriptEngine {
     return stopped('the script hit an internal error of the server');
   }
 
-  /** How much of what is stored the script goes through, as far as that is known. */
+  /** The number of stored items that the script traverses, as far as known. */
   private get items(): number {
     return Math.min(Math.max(this.draft.foundKeys, this.longestReply, this.quota.largest), LIMITS.maxLongScriptKeys);
   }
@@ -221,7 +222,10 @@ export class ScriptRunner implements ScriptEngine {
     return long;
   }
 
-  /** It may take more for each item that it goes through, so that a loop without end is stopped all the same. */
+  /**
+   * Runs a script in time slices. Its budget grows with each item that it traverses, so an endless loop is still
+   * stopped.
+   */
   private *inTurns({ program, readsOnly }: Script, keys: readonly KeyRequest[]): Generator<undefined, ScriptAnswer> {
     const published: PublishedMessage[] = [];
     let [steps, bytes] = [this.bounds.steps, this.bounds.bytes];
@@ -258,7 +262,7 @@ export class ScriptRunner implements ScriptEngine {
     };
   }
 
-  /** @param source of a script that has come without it */
+  /** @param source The source of a script that arrived without its text. */
   private runOne({ program, readsOnly }: Script, keys: readonly KeyRequest[], source?: string): ScriptAnswer {
     this.draft.nextScript();
     const decoded = decodeProgram(program);
@@ -268,7 +272,7 @@ export class ScriptRunner implements ScriptEngine {
     return { encodedReply: withMessages(Buffer.from(reply, 'latin1'), published), isStopped: false };
   }
 
-  /** Together they have the bounds of one. */
+  /** Runs a batch of scripts, which share the budget of a single script. */
   private runAll(batch: readonly BatchedProgram[], allRead: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
     const all: Uint8Array[] = [];
     let bytes = 0;
@@ -310,7 +314,7 @@ export class ScriptRunner implements ScriptEngine {
     return runCommands(this.withinList(isReadOnly, keys, hasOtherWay ? EARLY : 1), list, this.watch);
   }
 
-  /** @param weight of what the commands handle */
+  /** @param weight The factor by which the bytes that the commands handle are charged. */
   private withinList(isReadOnly: boolean, keys: readonly KeyRequest[], weight: number): ListWithin {
     const { table, draft, nowMs, events, quota, knowsConsumerForms: indexesGroups } = this;
     const names = new Set(keys.map(({ key }) => textOf(key)));
@@ -370,7 +374,10 @@ export class ScriptRunner implements ScriptEngine {
     }
   }
 
-  /** Gives a script its keys, its arguments and its commands. @throws CompileError, CommandError */
+  /**
+   * Gives a script its keys, its arguments and its commands.
+   * @throws CompileError, CommandError
+   */
   private prepare(
     { args, mayPublish, scope }: Program,
     source: string,
@@ -433,7 +440,11 @@ export class ScriptRunner implements ScriptEngine {
     return { run, host: this.host };
   }
 
-  /** A command of a script goes through much of a collection: where that can be done in turns, the script begins anew for it. @throws Stopped */
+  /**
+   * Called when a script's command traverses much of a collection. If the command can be time-sliced, the script is
+   * restarted in that mode.
+   * @throws Stopped
+   */
   private maybeGiveUp(name: Uint8Array): void {
     if (!isTimeSliced(this.table.get(textOf(name).toLowerCase()))) return;
     this.longestReply = Math.max(this.longestReply, MANY_ITEMS);
@@ -450,7 +461,7 @@ export class ScriptRunner implements ScriptEngine {
   }
 }
 
-/** As collections/collection-command.ts has. */
+/** Returns whether a command has a non-atomic or time-sliced fallback, matching collections/collection-command.ts. */
 function canBeTimeSliced(table: ReadonlyMap<string, Command>, [name]: readonly Uint8Array[]): boolean {
   const command = table.get(textOf(name ?? EMPTY_BYTES));
   return usesScatterGather(command) || isTimeSliced(command);

@@ -1,4 +1,7 @@
-/** Texts of scripts by their SHA-1, as EVALSHA names them. Those that were not used for longest go when they are too many. */
+/**
+ * Stores script sources by their SHA-1, as EVALSHA names them. The least recently used are evicted when there are too
+ * many.
+ */
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 
@@ -6,7 +9,7 @@ export class ScriptTexts {
   private readonly texts = new Map<string, Buffer>();
   private bytes = 0;
 
-  /** Returns the digest, in lower case. */
+  /** Stores a script and returns its digest in lower case. */
   add(text: Buffer): string {
     const digest = createHash('sha1').update(text).digest('hex');
     // It may be a view of what a client has sent.
@@ -18,7 +21,7 @@ export class ScriptTexts {
     return this.texts.size;
   }
 
-  /** @param digest in lower case */
+  /** @param digest The SHA-1 in lower case. */
   find(digest: string): Buffer | undefined {
     const text = this.texts.get(digest);
     if (text === undefined) return undefined;

@@ -1,10 +1,13 @@
-/** The first line of a script, in which it may declare flags: `#!lua flags=no-writes`. */
+/** Parses a script's shebang line, in which it may declare flags: `#!lua flags=no-writes`. */
 import { CommandError } from '../exec/command.js';
 
-/** Those of Redis. Only `no-writes` and `allow-oom` change anything here. */
+/** The flags that Redis accepts. Only `no-writes` and `allow-oom` have an effect here. */
 const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
 
-/** The flags of a script; undefined if it has no shebang. @throws CommandError */
+/**
+ * Returns a script's flags, or undefined if it has no shebang.
+ * @throws CommandError if the shebang is invalid.
+ */
 export function shebangFlags(text: string): readonly string[] | undefined {
   if (!text.startsWith('#!')) return undefined;
   const [line = ''] = text.split('\n', 1);

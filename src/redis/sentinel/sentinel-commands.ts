@@ -12,7 +12,7 @@ import { hostAndPort, type Sentinel } from './sentinel.js';
 /** How long a query waits for a master, for example during an election, before the client is sent to the next Sentinel. */
 const RESOLVE_TIMEOUT_MS = 1_000;
 const SHARED = 'hello auth ping quit reset client subscribe unsubscribe psubscribe punsubscribe'.split(' ');
-/** Subcommands of Redis that configure its monitoring or belong to its election. */
+/** The Redis subcommands that configure Sentinel's monitoring or belong to its election. */
 const UNSUPPORTED =
   'config debug flushconfig info-cache is-master-down-by-addr monitor pending-scripts remove reset set simulate-failure'.split(
     ' ',

@@ -35,7 +35,7 @@ export function describePeer(sentinel: Sentinel, node: DirectoryNode): Reply {
   });
 }
 
-/** The `Sentinel` section of `INFO`, which exporters and health checks read. */
+/** Returns the `Sentinel` section of `INFO`, which exporters and health checks read. */
 export function sentinelInfo(sentinel: Sentinel): Fields {
   const { masters } = sentinel.state;
   const lines = masters.map((master, index): [string, string] => {

@@ -1,4 +1,7 @@
-/** The state behind a Sentinel port: the master of each name as this node resolves it, and the events that announce a change. */
+/**
+ * Holds the state of a Sentinel port: the master of each name as this node resolves it, and the events that announce a
+ * change.
+ */
 import { parseAddress } from '../../base/address.js';
 import { planFailover } from '../../cluster/discovery/assign-names.js';
 import type { DirectoryNode, FailoverRequest } from '../../cluster/discovery/directory.js';
@@ -14,7 +17,7 @@ export const FAILOVER_TIMEOUT_MS = 5_000;
 
 export interface SentinelDeps {
   readonly nodeId: string;
-  /** The name of index 0. */
+  /** The master name with index 0. */
   readonly masterName: string;
   /** How long the leader waits for a silent node before it moves its names. */
   readonly downAfterMs: number;
@@ -23,7 +26,7 @@ export interface SentinelDeps {
 
 export interface SentinelState {
   readonly view: DiscoveryView;
-  /** By the index of the name; undefined where this node cannot resolve it. */
+  /** The masters by name index, with undefined where this node cannot resolve the name. */
   readonly masters: readonly (Master | undefined)[];
   /** Why this node cannot serve, or undefined if it can. */
   readonly problem: string | undefined;

@@ -1,13 +1,14 @@
 /**
- * What the connections of a node hold of requests that are not whole: large values, and transactions that are being queued.
+ * Bounds the memory that a node's connections hold for incomplete requests: large values, and transactions that are
+ * being queued.
  *
- * Only what has arrived counts, whatever was announced. Above the limit connections are not read on, but for one at a time, the one that
- * has waited longest: so every request is whole in the end, and memory stays below the limit and one request more. Who holds memory that others wait for
- * and sends nothing is cut off.
+ * Only bytes that have arrived count, whatever was announced. Above the limit, reading pauses on all connections except
+ * the one that has waited longest. Every request therefore completes eventually, and memory stays within the limit plus
+ * one request. A connection that holds memory that others are waiting for and sends nothing is closed.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 
-/** One connection. */
+/** A connection that holds input memory. */
 export interface Holder {
   readOn(): void;
   cutOff(): void;
@@ -27,7 +28,7 @@ export class InputMemory {
   private readonly scheduler: Scheduler;
   private readonly accounts = new Map<Holder, Account>();
   private heldBytes = 0;
-  /** Is read on above the limit. */
+  /** The connection that is still read while memory is above the limit. */
   private favoured: Holder | undefined;
   private isLooking = false;
 
@@ -36,7 +37,7 @@ export class InputMemory {
     this.scheduler = scheduler;
   }
 
-  /** Tells how much `holder` holds now. False: it must not be read until `readOn` is called. */
+  /** Records how much `holder` holds now. Returns false if it must stop reading until `readOn` is called. */
   hold(holder: Holder, bytes: number): boolean {
     const account = this.accounts.get(holder) ?? { bytes: 0, changedAtMs: 0, isWaiting: false };
     this.accounts.set(holder, account);
@@ -49,7 +50,7 @@ export class InputMemory {
     return !account.isWaiting;
   }
 
-  /** Its request is whole, or it is gone. */
+  /** Releases the memory of a connection whose request is complete or that has closed. */
   release(holder: Holder): void {
     const account = this.accounts.get(holder);
     if (account === undefined) return;

@@ -1,12 +1,12 @@
-/** What a client of Redis Cluster is told whose request belongs to another node. */
+/** Redirects a Redis Cluster client whose request belongs to another node. */
 import { slotOf } from '../../cluster/slots.js';
 import type { Command } from '../exec/command.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { ownerOf, type SlotOwners } from './slot-owners.js';
 
 /**
- * Where a client should send the command instead, in the words of Redis. Undefined where this node is right, and where the keys are of several
- * slots: those are served, since clients that care split them by themselves.
+ * Returns the MOVED error that names the right node. Returns undefined if this node is the owner, or if the keys span
+ * several slots: such commands are served, since clients that care split them themselves.
  */
 export function redirection(owners: SlotOwners, command: Command, args: readonly Buffer[]): string | undefined {
   // Most requests are where they belong, which their first key shows.

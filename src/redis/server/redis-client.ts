@@ -1,4 +1,4 @@
-/** What a node knows of one connection of the Redis protocol, and what commands have at hand. */
+/** Holds a node's state for one Redis connection, and everything that commands need. */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -21,55 +21,61 @@ import type { Subject } from '../../links/pubsub/channels.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 import type { Tunings } from '../commands/tunings.js';
 
-/** Ends a wait of which nobody is told: the connection ends, so that the client asks elsewhere. */
+/** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
 export const HUNG_UP: Reply = { type: 'no-array' };
 
-/** The node as its Redis clients are shown it. */
+/** The node as its Redis clients see it. */
 export interface RedisNode {
   readonly service: RpcServer;
-  /** 40 hexadecimal digits, of this process. */
+  /** The id of this process, as 40 hexadecimal digits. */
   readonly runId: string;
   readonly version: string;
   readonly nodeId: string;
   readonly mode: string;
   readonly evictionPolicy: string;
-  /** Infinity without a cap. */
+  /** The memory limit, or Infinity if there is none. */
   readonly maxMemoryBytes: number;
-  /** Whether that comes from the cgroup, and not from `--max-memory`. */
+  /** Whether the limit comes from the cgroup rather than from `--max-memory`. */
   readonly isMaxMemoryDerived: boolean;
   readonly maxClients: number;
-  /** Whether it is reading its data from disk at its start. */
+  /** Whether the node is reading its data from disk at startup. */
   readonly isLoading: boolean;
   /** Whether every write is appended to a file, as with Redis's AOF. */
   readonly logsWrites: boolean;
   /** Whether that file is flushed before a write is acknowledged. */
   readonly syncsWrites: boolean;
-  /** Now: what the store holds. */
+  /** The bytes that the store currently holds. */
   readonly usedMemoryBytes: number;
   /** The current resident memory of this node's process, the store included. */
   readonly residentMemoryBytes: number;
   readonly clusterId: string;
-  /** So many nodes may fail at once, and nothing that was written is lost. */
+  /** The number of nodes that may fail simultaneously without losing any write. */
   readonly copies: number;
-  /** It listens for other machines, in plain text: without users it serves nobody. */
+  /**
+   * Whether the port accepts plaintext connections from other machines, in which case it serves no client until there
+   * are users.
+   */
   readonly servesUsersOnly: boolean;
-  /** Clients hear of trouble in the cluster as they do of a Redis that has died: their connection ends. */
+  /** Whether a cluster failure closes the client's connection, as if Redis had died, instead of returning an error. */
   readonly hangsUp: boolean;
   readonly scripts: {
     readonly texts: ScriptTexts;
-    /** Those that use no other keys than they declare. */
+    /** The scripts that use only their declared keys. */
     readonly plain: { has(text: Uint8Array): boolean };
     readonly engine: ScriptEngine;
-    /** Asks the other nodes for a text. @param digest SHA-1, in lower case */
+    /**
+     * Fetches a script's source from the other nodes.
+     * @param digest The SHA-1 in lower case.
+     */
     readonly findElsewhere: (digest: string) => Promise<Uint8Array | undefined>;
   };
   readonly pubSub: PubSub;
-  /** What `SUBSCRIBE` listens to at this port. */
+  /** The source of messages for `SUBSCRIBE` on this port. */
   readonly broker: Broker;
   /** The kind of server that this port presents, as `redis_mode` of `INFO` names it. */
   readonly serverMode: 'standalone' | 'cluster' | 'sentinel';
   readonly tunings: Tunings;
-  /** At the port for cluster clients: who owns which slots. */
+  /** The slot owners, on the Redis Cluster port only. */
   readonly owners: SlotOwners | undefined;
 }
 
@@ -78,28 +84,28 @@ export interface QueuedCommand {
   readonly args: readonly Buffer[];
 }
 
-/** Between MULTI and EXEC. */
+/** The state of a connection between MULTI and EXEC. */
 export interface Transaction {
   readonly queued: QueuedCommand[];
-  /** Of the commands that follow: a SELECT may be queued. */
+  /** The database of the next queued commands, since a SELECT may be queued. */
   database: number;
-  /** A command was refused: EXEC will do nothing. */
+  /** Whether a command was refused, in which case EXEC does nothing. */
   isBroken: boolean;
-  /** Of what is queued. */
+  /** The size of the queued commands. */
   bytes: number;
 }
 
 export class RedisClient {
   readonly id: number;
   readonly node: RedisNode;
-  /** Who is at the other end, and may do what. */
+  /** The client's identity and permissions. */
   readonly authContext: AuthContext;
   readonly requests: OrderedRequests;
   readonly address: string;
   readonly localAddress: string;
-  /** Of all connections to this node, this one included. */
+  /** The clients of all connections to this port, including this one. */
   readonly others: ReadonlySet<RedisClient>;
-  /** Of this node. */
+  /** The command statistics of this port. */
   readonly stats: CommandStats;
   readonly connectedAtMs = performance.now();
   protocol: Protocol = 2;
@@ -108,34 +114,34 @@ export class RedisClient {
   library = '';
   libraryVersion = '';
   lastCommand = 'NULL';
-  /** When that was. */
+  /** When the last command was received. */
   askedAtMs = performance.now();
   transaction: Transaction | undefined;
-  /** What EXEC finds changed ends in nothing being done. */
+  /** The watched keys. EXEC does nothing if any of them has changed. */
   watched: readonly WatchedKey[] = [];
-  /** Undefined until it has listened to something. */
+  /** Undefined until the client first subscribes. */
   private subscriptions: Subscriptions | undefined;
-  /** Sends it what it has not asked for. The connection's. */
+  /** Sends the client a push message. The connection sets this. */
   push: (bytes: Uint8Array) => void = () => undefined;
-  /** The same, ahead of the replies that are not sent yet. */
+  /** Works like `push`, but ahead of replies that have not been sent yet. */
   pushImmediately: (bytes: Uint8Array) => void = () => undefined;
-  /** While CLIENT TRACKING is on (tracking/). */
+  /** Set while CLIENT TRACKING is on (tracking/). */
   tracking: Tracker | undefined;
-  /** So many of the next commands are not answered, as CLIENT REPLY has asked. */
+  /** The number of upcoming commands whose replies CLIENT REPLY has suppressed. */
   silentCommands = 0;
-  /** Ends the connection when what it has asked for is answered. */
+  /** Closes the connection once its pending requests have been answered. */
   hangUp: () => void = () => undefined;
-  /** While a command waits until a key has something. */
+  /** Set while a command is blocked on a key. */
   wait: Wait<Reply> | undefined;
-  /** The connection's: a wait begins, or is over. */
+  /** Notifies the connection that a command has blocked or unblocked. The connection sets this. */
   onWait: (waits: boolean) => void = () => undefined;
-  /** Ends the connection at once. The connection's. */
+  /** Closes the connection immediately. The connection sets this. */
   cutOff: () => void = () => undefined;
-  /** Carries out by itself what was queued; what fails is a reply. The connection's. */
+  /** Executes a queued command on its own, and returns a failure as an error reply. The connection sets this. */
   run: (queued: QueuedCommand) => Promise<Reply> = () => Promise.resolve(null);
-  /** EXEC is under way: nothing waits. */
+  /** Whether EXEC is running, during which no command blocks. */
   isExecuting = false;
-  /** The client has said that it will leave. */
+  /** Whether the client has announced that it will disconnect. */
   isLeaving = false;
 
   constructor(parts: {
@@ -158,8 +164,9 @@ export class RedisClient {
   }
 
   /**
-   * Names of a database: of all keys, or of those that this node leads, as clients of a cluster expect it: they ask each node and add up. Which database
-   * that is has to be looked up when the command begins: the connection may choose another one before its turn has come.
+   * Scans the key names of a database: all of them or, for cluster clients, which query each node and combine the
+   * results, those for which this node is primary. The caller must read the database when the command begins, because
+   * the connection may select another one before the command runs.
    */
   async scanFrom(database: number, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage> {
     const { node, authContext, partitions } = this;
@@ -168,13 +175,16 @@ export class RedisClient {
     return { ...page, entries: page.entries.map((entry) => ({ ...entry, key: nameOf(entry.key) })) };
   }
 
-  /** How many keys each database has, by its number. */
+  /** Returns the number of keys in each database, indexed by database number. */
   async countKeys(): Promise<readonly number[]> {
     const { keys, marked } = await this.node.service.countKeys(this.authContext, this.partitions);
     return [keys, ...marked];
   }
 
-  /** Their names, as `scanFrom` finds them. Others have their turn between two pages: what this node leads is answered at once. */
+  /**
+   * Yields the key names that `scanFrom` finds. It yields to the event loop between pages, because local keys are
+   * returned immediately.
+   */
   async *keys(database: number, prefix: Uint8Array = EMPTY_BYTES): AsyncGenerator<Uint8Array> {
     let from = 0;
     do {
@@ -200,22 +210,22 @@ export class RedisClient {
     return this.subscriptions;
   }
 
-  /** Whether it listens to anything. */
+  /** Whether the client has any subscriptions. */
   get isListening(): boolean {
     return this.subscriptions?.isEmpty === false;
   }
 
-  /** To how many. */
+  /** Returns the number of subscriptions of this kind. */
   listensTo(subject: Subject): number {
     return this.subscriptions?.count(subject) ?? 0;
   }
 
-  /** As Redis calls him: whoever says nothing of himself is `default`. */
+  /** The user name as Redis reports it. An unauthenticated client is `default`. */
   get userName(): string {
     return this.authContext.user?.name ?? DEFAULT_USER;
   }
 
-  /** As after connecting, but for the protocol's counters. */
+  /** Resets the connection to its initial state, except for the protocol counters. */
   reset(): void {
     this.authContext.logOut();
     this.protocol = 2;
@@ -236,15 +246,15 @@ export class RedisClient {
 
 const MOST_ERRORS = 128;
 
-/** How often each command was asked for at this node, how it went and how long it took: INFO commandstats. */
+/** Counts each command's calls, outcomes and duration on one port of this node, for INFO commandstats. */
 export class CommandStats {
   private readonly rows = new Map<string, Row>();
-  /** By the word with which they begin. */
+  /** The error counts by error prefix. */
   private readonly errors = new Map<string, number>();
   connections = 0;
   calls = 0;
 
-  /** A command was carried out. */
+  /** Records an executed command. */
   onDone(command: string, startedAtMs: number, hasFailed: boolean): void {
     const row = this.rowOf(command);
     this.calls++;
@@ -253,31 +263,33 @@ export class CommandStats {
     if (hasFailed) row.failed++;
   }
 
-  /** Scripts make up words of their own: not all are counted. */
+  /**
+   * Counts an error by its first word. The number of distinct words is bounded, because scripts can invent their own.
+   */
   onError(word: string): void {
     const count = this.errors.get(word) ?? 0;
     if (count > 0 || this.errors.size < MOST_ERRORS) this.errors.set(word, count + 1);
   }
 
-  /** By the names and in the words of Redis. */
+  /** Returns the errorstats lines, with Redis's names and format. */
   errorLines(): Readonly<Record<string, string>> {
     const entries = [...this.errors].map(([word, count]) => [`errorstat_${word}`, `count=${count}`]);
     return Object.fromEntries(entries) as Record<string, string>;
   }
 
-  /** A command that there is was refused before it was begun. */
+  /** Records a known command that was refused before it started. */
   onRejected(command: string): void {
     this.rowOf(command).rejected++;
   }
 
-  /** Counts from now on, but for connections: their ids come from that. */
+  /** Resets the counters, except for the connection count, from which client ids are derived. */
   reset(): void {
     this.rows.clear();
     this.errors.clear();
     this.calls = 0;
   }
 
-  /** By the names and in the words of Redis. */
+  /** Returns the commandstats lines, with Redis's names and format. */
   lines(): Readonly<Record<string, string>> {
     const entries = [...this.rows].map(([command, { calls, ms, rejected, failed }]) => {
       const each = calls === 0 ? 0 : (1000 * ms) / calls;

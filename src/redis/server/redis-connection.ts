@@ -1,8 +1,10 @@
 /**
- * One connection to the Redis port: requests in, replies out in the same order, as many at a time as the client sends together.
+ * Serves one connection to the Redis port. It reads pipelined requests, runs them concurrently and writes their replies
+ * in the same order.
  *
- * A client that sends faster than the node works is read more slowly: what is not begun yet waits in its socket. One that takes no replies
- * is not read further. A large value is read when the node has memory for it.
+ * Backpressure applies throughout. A client that sends faster than the node works is read more slowly, so requests that
+ * have not started wait in its socket. A client that does not read its replies is not read further. A large value is
+ * read only when the node has memory for it.
  */
 import type { Socket } from 'node:net';
 import { copyInto } from '../../base/bytes.js';
@@ -36,39 +38,42 @@ import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request
 import { Tracking } from '../tracking/tracking.js';
 import { enqueue } from '../commands/transaction-commands.js';
 
-/** What the connections of a node share. */
+/** The state that a node's connections share. */
 export interface SharedByConnections {
   readonly commands: ReadonlyMap<string, Command>;
   readonly output: ReplyBuffer;
   readonly logger: Logger;
   readonly memory: InputMemory;
-  /** Requests under way from all of them. */
+  /** The number of requests in flight across all connections. */
   inProgress: number;
-  /** Whether one more request of a long pipeline may begin in this turn of the event loop. Else `advance` of that connection is called in the next. */
+  /**
+   * Returns whether one more request of a long pipeline may start in this event-loop iteration. If not, the
+   * connection's `advance` is called in the next one.
+   */
   hasTimeFor(connection: RedisConnection): boolean;
-  /** Calls `advance` of that connection when others have made room. */
+  /** Calls the connection's `advance` once other requests have completed and freed capacity. */
   waitForSpace(connection: RedisConnection): void;
   onAnswered(): void;
-  /** Calls `flushAndGoOn` of that connection at the end of this turn of the event loop. */
+  /** Calls the connection's `flushAndGoOn` at the end of this event-loop iteration. */
   flushLater(connection: RedisConnection): void;
-  /** The same in a few milliseconds. */
+  /** Works like `flushLater`, but after a few milliseconds. */
   flushInTime(connection: RedisConnection): void;
   onClosed(connection: RedisConnection): void;
 }
 
-/** What a connection may hold of a request that is not whole, without asking. */
+/** The bytes of an incomplete request that a connection may hold without accounting for them. */
 const FREE_BYTES = 64 * 1024;
-/** Requests that a client may have under way before the size of its answers is known. */
+/** The number of requests that a client may have in flight before the size of its replies is known. */
 const FIRST_REQUESTS = 128;
-/** So much does not wait for the rest of its batch. */
+/** This many bytes of replies are written without waiting for the rest of their batch. */
 const WORTH_A_WRITE_BYTES = 16 * 1024;
-/** Requests of so many words together begin whatever others do. */
+/** Pipelined requests with fewer arguments than this in total start without checking the iteration's time budget. */
 const FEW_WORDS = 200;
-/** Of messages that a client has not taken: at any time, and for a minute. */
+/** The limits on push messages that a client has not read: a hard limit, and a soft limit that may last a minute. */
 const MOST_PUSHED_BYTES = 32 * 1024 * 1024;
 const MUCH_PUSHED_BYTES = 8 * 1024 * 1024;
 const SLOW_MS = 60_000;
-/** After the last answer, until a client that does not leave is cut off. */
+/** How long after its last reply a client that does not disconnect is cut off. */
 const LINGER_MS = 1_000;
 
 export class RedisConnection implements Holder, SocketReader {
@@ -76,29 +81,32 @@ export class RedisConnection implements Holder, SocketReader {
   private readonly socket: Socket;
   private readonly shared: SharedByConnections;
   private readonly parser = new RequestParser();
-  /** In the order of their requests. */
+  /** The reply slots in request order. */
   private readonly places: ReplySlot[] = [];
   private unanswered = 0;
-  /** Of what was read last. */
+  /** The batch of the most recent read. */
   private batch: Batch = { unanswered: 0 };
-  /** A command is under way that nothing may overtake. */
+  /** Set while a command that nothing may overtake is in progress. */
   private isHeld = false;
-  /** Requests are being begun, further up the stack. */
+  /** Set while a caller on the stack is starting requests. */
   private isBeginning = false;
-  /** Bytes that an answer has had lately; a guess before the first. So it is known what a client may ask for before it has taken it. */
+  /**
+   * The recent reply size, or a guess before the first reply. It determines how many requests may start before the
+   * client has read their replies.
+   */
   private usualReplyBytes = LIMITS.maxRedisBacklogBytes / FIRST_REQUESTS;
-  /** Of answers that wait for an earlier one. */
+  /** The total size of the replies that wait for an earlier one. */
   private readyBytes = 0;
-  /** What was not asked for, for the end of the turn. */
+  /** The push messages to send at the end of the event-loop iteration. */
   private pushed: Uint8Array[] = [];
-  /** Of the same that was put behind replies, since the client had last taken everything. */
+  /** The total size of the push messages queued behind replies since the client last drained its socket. */
   private pushedBehindBytes = 0;
-  /** When the client was last found to take what is pushed. */
+  /** The last time that the client was seen keeping up with push messages. */
   private keptUpAtMs = Infinity;
   private isFlushDue = false;
   private isFlushPlanned = false;
   private inputEnded = false;
-  /** Nothing more is read. */
+  /** Once set, nothing more is read. */
   private isEnding = false;
   private holdsMemory = false;
   private waitsForMemory = false;
@@ -129,7 +137,10 @@ export class RedisConnection implements Holder, SocketReader {
     socket.on('close', () => this.onClosed());
   }
 
-  /** Answers what has been begun, begins nothing more, and hangs up: what a client has sent beyond that is not done. */
+  /**
+   * Replies to the requests already started, starts no more and closes the connection. Anything else that the client
+   * has sent has no effect.
+   */
   shutDown(): void {
     this.isEnding = true;
     this.endWait();
@@ -140,13 +151,13 @@ export class RedisConnection implements Holder, SocketReader {
     this.socket.destroy();
   }
 
-  /** There is memory for the rest of its request. */
+  /** Resumes reading, now that there is memory for the rest of the request. */
   readOn(): void {
     this.waitsForMemory = false;
     this.advance();
   }
 
-  /** Begins what can be begun. */
+  /** Starts all requests that may start now. */
   advance(): void {
     this.isBeginning = true;
     const isHeldUp = !this.beginAll();
@@ -171,7 +182,10 @@ export class RedisConnection implements Holder, SocketReader {
     else this.socket.resume();
   }
 
-  /** Nothing was begun behind the command that waits: what stands there was pushed, and does not wait with it. */
+  /**
+   * Lets push messages overtake the blocked command. No request was started after it, so everything behind it is a push
+   * message.
+   */
   private letPushedPass(): void {
     const { places } = this;
     const at = places.findLastIndex(({ reply }) => reply === undefined);
@@ -179,12 +193,12 @@ export class RedisConnection implements Holder, SocketReader {
     if (places.length > 1) this.goOnLater();
   }
 
-  /** Nothing is taken for whoever is not there, or has to ask another node. */
+  /** Cancels a blocked command, so that nothing is popped for a client that is gone or must switch to another node. */
   private endWait(): void {
     this.client.wait?.stop(HUNG_UP);
   }
 
-  /** False if there is more that may not begin yet. */
+  /** Starts the parsed requests. Returns false if some may not start yet. */
   private beginAll(): boolean {
     for (let words = this.parser.heldWords; !this.isEnding && !this.socket.destroyed && !this.waitsForMemory;) {
       const hasTime = words < FEW_WORDS || this.shared.hasTimeFor(this);
@@ -202,13 +216,13 @@ export class RedisConnection implements Holder, SocketReader {
     return true;
   }
 
-  /** That somebody listens, or does no more, is told all the same. */
+  /** CLIENT REPLY does not suppress subscribe and unsubscribe confirmations. */
   private silence(place: ReplySlot | undefined): void {
     this.client.silentCommands--;
     if (place !== undefined) place.isSilent = place.command?.name.endsWith('subscribe') !== true;
   }
 
-  /** At the end of a turn: what is sent may make room for what comes next. */
+  /** Flushes at the end of an event-loop iteration, which may free capacity for further requests. */
   flushAndGoOn(): void {
     this.flush();
     if (this.isEnding || this.inputEnded || this.socket.isPaused()) this.advance();
@@ -235,7 +249,10 @@ export class RedisConnection implements Holder, SocketReader {
     for (const { reply = null, onSent } of done) onSent?.(reply);
   }
 
-  /** Behind the replies to what was asked before, unless that is a wait: it may last for ever. */
+  /**
+   * Queues a push message behind the replies to earlier requests, except that of a blocked command, which may wait
+   * forever.
+   */
   private push(bytes: Uint8Array): void {
     const { places, client } = this;
     if (places.length === (client.wait === undefined ? 0 : 1)) {
@@ -249,7 +266,7 @@ export class RedisConnection implements Holder, SocketReader {
     else this.goOnLater();
   }
 
-  /** A client that does not take it in time is cut off, as Redis does. */
+  /** A client that does not read its push messages in time is disconnected, as in Redis. */
   private sendPushed(): void {
     const { pushed, socket } = this;
     const [first] = pushed;
@@ -272,7 +289,7 @@ export class RedisConnection implements Holder, SocketReader {
     return false;
   }
 
-  /** Arguments are views of what was read, for as long as their requests take. */
+  /** Copies the bytes out of the inbox, because arguments are views of them for as long as their requests run. */
   onInbox(inbox: Buffer, count: number): void {
     const bytes = Buffer.allocUnsafe(count);
     copyInto(bytes, 0, inbox, 0, count);
@@ -299,7 +316,10 @@ export class RedisConnection implements Holder, SocketReader {
     }
   }
 
-  /** What is held of a request or a transaction that is not whole counts once it is more than a little. */
+  /**
+   * The buffered bytes of an incomplete request or transaction count against the input memory once they exceed a small
+   * allowance.
+   */
   private countHeldBytes(): void {
     const bytes = this.parser.heldBytes + (this.client.transaction?.bytes ?? 0);
     if (bytes > FREE_BYTES) {
@@ -339,7 +359,9 @@ export class RedisConnection implements Holder, SocketReader {
     if (this.client.isLeaving) this.isEnding = true;
   }
 
-  /** The command at that place is answered: perhaps at once, perhaps by a store that is in the middle of something. */
+  /**
+   * Records the reply for a slot. It may be called synchronously, or by a store that is in the middle of an operation.
+   */
   onReply(place: ReplySlot, reply: Reply): void {
     if (isLarge(reply)) return this.putTogether(place, reply.inPieces());
     if (isLongList(reply)) {
@@ -366,7 +388,7 @@ export class RedisConnection implements Holder, SocketReader {
     if (mayGoOn || isOver) this.goOnLater();
   }
 
-  /** A piece of it, and the next one when others have had their turn. */
+  /** Builds one piece of a large reply, and yields to other clients before the next. */
   private putTogether(place: ReplySlot, pieces: Pieces): void {
     let next: IteratorResult<undefined, Reply>;
     try {
@@ -392,7 +414,7 @@ export class RedisConnection implements Holder, SocketReader {
     return errorReply(error.message);
   }
 
-  /** Of very many words, so that it goes alone. */
+  /** Runs a command with very many arguments as a barrier. */
   private async runLong(
     place: ReplySlot,
     command: Command,
@@ -401,7 +423,7 @@ export class RedisConnection implements Holder, SocketReader {
     return this.runOrQueue(place, command, await new Pace().through(words));
   }
 
-  /** Undefined: the place will hear of it. */
+  /** Returns undefined if the reply will be delivered to the slot. */
   private runOrQueue(place: ReplySlot, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> | undefined {
     const { transaction, requests, tracking, node } = this.client;
     if (tracking instanceof Tracking) place.onSent = tracking.onCommand(command, args);
@@ -437,7 +459,7 @@ export class RedisConnection implements Holder, SocketReader {
     return failureReply(error, command?.flags.includes('write') === true);
   }
 
-  /** @param batch in which there is a new reply */
+  /** @param batch The batch that has a new reply. */
   private flushSoon(batch = this.batch): void {
     if (this.places[0]?.reply === undefined || this.isFlushDue) return;
     if (this.unanswered === 0) this.flush();
@@ -448,7 +470,7 @@ export class RedisConnection implements Holder, SocketReader {
     }
   }
 
-  /** What has been ready for a while has waited long enough. */
+  /** Flushes replies that have waited long enough for the rest of their batch. */
   flushPlanned(): void {
     this.isFlushPlanned = false;
     this.goOnLater();

@@ -1,4 +1,4 @@
-/** The Redis port of a node: to its clients the whole cluster looks like one Redis server. */
+/** Serves a node's Redis port, whose clients see the whole cluster as one Redis server. */
 import { createServer, type Server, type Socket } from 'node:net';
 import { parseAddress } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
@@ -17,9 +17,12 @@ import { InputMemory } from './input-memory.js';
 import { RedisConnection, type SharedByConnections } from './redis-connection.js';
 import { ReplyBuffer } from '../resp/replies.js';
 
-/** Of a reply for those that were asked for together with it. */
+/** The longest time that a reply waits for the others of its batch. */
 const LONGEST_WAIT_MS = 10;
-/** Of a turn, for all long pipelines together. Node reads up to 2 MiB of each socket in one. */
+/**
+ * The time per event-loop iteration for all long pipelines together. Node reads up to 2 MiB from each socket per
+ * iteration.
+ */
 const PIPELINES_MS = 8;
 
 const PROTOCOLS = { standalone: 'Redis', cluster: 'Redis Cluster', sentinel: 'Sentinel' } as const;
@@ -27,7 +30,7 @@ const PROTOCOLS = { standalone: 'Redis', cluster: 'Redis Cluster', sentinel: 'Se
 export interface RedisServerOptions {
   /** The flag that sets the port, for error messages. */
   readonly flag?: string;
-  /** The default is the table of the data ports. */
+  /** The command table. Defaults to that of the data ports. */
   readonly commands?: ReadonlyMap<string, Command>;
 }
 
@@ -42,7 +45,7 @@ export class RedisServer {
   private readonly shared: SharedByConnections;
   private readonly waitingForSpace = new Set<RedisConnection>();
   private readonly waitingForTime = new Set<RedisConnection>();
-  /** Of this turn of the event loop; undefined while there has been no long pipeline. */
+  /** The deadline for pipelines in this event-loop iteration; undefined until there has been a long pipeline. */
   private pipelinesUntilMs: number | undefined;
   private dueForFlush: RedisConnection[] = [];
   private plannedForFlush: RedisConnection[] = [];
@@ -78,7 +81,7 @@ export class RedisServer {
     });
   }
 
-  /** Resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */
+  /** Starts listening and resolves with the port. Rejects with PORT_IN_USE or CONFIG_INVALID. */
   async listen(address: string): Promise<number> {
     const { host, port } = parseAddress(address) ?? {};
     assert(host !== undefined && port !== undefined, 'addresses of a configuration are valid');
@@ -92,7 +95,10 @@ export class RedisServer {
     return bound.port;
   }
 
-  /** Takes nothing more in, answers what has been begun, and hangs up. After `graceMs` at the latest everything is cut off. */
+  /**
+   * Stops accepting input, replies to the requests already started and closes the connections. Any that remain after
+   * `graceMs` are closed by force.
+   */
   async close(graceMs: number): Promise<void> {
     if (this.server.listening) this.server.close();
     for (const connection of this.connections) connection.shutDown();
@@ -166,7 +172,7 @@ export class RedisServer {
     for (const connection of waiting) connection.advance();
   }
 
-  /** Connections that wait for others take turns, first come first served. */
+  /** Resumes the connections that wait for capacity, first come first served. */
   private onAnswered(): void {
     if (this.waitingForSpace.size === 0 || this.shared.inProgress > LIMITS.maxRedisRequestsInFlight / 2) return;
     const waiting = [...this.waitingForSpace];

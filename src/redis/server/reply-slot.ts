@@ -1,4 +1,4 @@
-/** What a connection knows of a request that it has begun. */
+/** Holds a connection's state for a request that it has started. */
 import type { DcacheError } from '../../base/errors.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { InOrder } from '../exec/ordered-requests.js';
@@ -8,31 +8,31 @@ import type { Protocol, Reply } from '../resp/replies.js';
 
 interface PlaceOwner {
   onReply(place: ReplySlot, reply: Reply): void;
-  /** What a failure is told as. */
+  /** Converts a failure to a reply. */
   failure(command: Command | undefined, error: unknown): Reply;
 }
 
 /**
- * Requests that a client has sent together. They are answered together, though by several nodes: a write to the socket costs more than a request. What
- * takes longer does not hold the others up.
+ * The requests that a client has sent together. Their replies are written together, even if several nodes produce them,
+ * because a socket write costs more than a request. A slow request does not hold up the others.
  */
 export interface Batch {
   unanswered: number;
 }
 
-/** A command that was begun, and the place of its reply. */
+/** A started command and the slot for its reply. */
 export class ReplySlot extends InOrder {
   readonly command: Command | undefined;
   protocol: Protocol;
   readonly startedAtMs = performance.now();
   reply: Reply | undefined;
-  /** Of a command that asks the store one thing. */
+  /** The plan of a command that makes a single request to the store. */
   plan: Plan | undefined;
-  /** The client wants no reply. */
+  /** Whether the client wants no reply. */
   isSilent = false;
-  /** Is called when the reply has been written. */
+  /** Called when the reply has been written. */
   onSent: ((reply: Reply) => void) | undefined;
-  /** Nothing may overtake it. */
+  /** Whether no later command may overtake this one. */
   isBarrier = false;
   readonly batch: Batch;
   private readonly connection: PlaceOwner;

@@ -1,23 +1,23 @@
-/** Who owns which slots, as Redis Cluster's clients are told: each partition's slots belong to the node that leads it. */
+/** Describes slot ownership as reported to Redis Cluster clients: each partition's slots belong to its primary. */
 import { partitionOfSlot, slotRange } from '../../cluster/slots.js';
 
 export interface SlotOwner {
-  /** 40 hexadecimal digits. */
+  /** The node's id, as 40 hexadecimal digits. */
   readonly id: string;
-  /** Where clients find its port for cluster clients. */
+  /** The address of the node's Redis Cluster port. */
   readonly host: string;
   readonly port: number;
 }
 
 export interface SlotOwners {
-  /** The node that tells. */
+  /** The replying node. */
   readonly self: SlotOwner;
   /**
-   * The slots are split evenly among them, in order: by partition in ecc mode, the leader alone in raft mode. Where nobody leads, or clients
-   * could not find who does, it is `self`, which passes requests on.
+   * The owners among which the slots are split evenly, in order: one per partition in ecc mode, and only the leader in
+   * raft mode. If there is no primary, or clients could not reach it, the owner is `self`, which forwards requests.
    */
   readonly byPart: readonly SlotOwner[];
-  /** Of two nodes' words the one with the larger epoch is newer. */
+  /** When two nodes disagree, the assignment with the larger epoch is newer. */
   readonly epoch: number;
 }
 
@@ -31,7 +31,7 @@ export function ownerOf({ byPart, self }: SlotOwners, slot: number): SlotOwner {
   return byPart[partitionOfSlot(slot, byPart.length, 1).group] ?? self;
 }
 
-/** All slots, each once, in order. */
+/** Returns ranges that cover each slot once, in order. */
 export function slotRuns({ byPart }: SlotOwners): readonly SlotRun[] {
   const runs: SlotRun[] = [];
   byPart.forEach((owner, part) => {
@@ -43,7 +43,7 @@ export function slotRuns({ byPart }: SlotOwners): readonly SlotRun[] {
   return runs;
 }
 
-/** Numbers of the parts that the telling node owns. */
+/** Returns the indexes of the parts that the replying node owns. */
 export function ownParts({ byPart, self }: SlotOwners): readonly number[] {
   return byPart.flatMap(({ id }, part) => (id === self.id ? [part] : []));
 }

@@ -1,10 +1,10 @@
-/** What one connection listens to, and how it is told. */
+/** Tracks one connection's subscriptions and delivers its messages. */
 import { toLatin1 } from '../../base/bytes.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Message, Subject, Subscriber } from '../../links/pubsub/channels.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
 
-/** Redis' words for each kind. */
+/** Redis's message names for each kind of subscription. */
 const WORDS = {
   channel: { begun: 'subscribe', ended: 'unsubscribe', message: 'message' },
   pattern: { begun: 'psubscribe', ended: 'punsubscribe', message: 'pmessage' },
@@ -23,13 +23,13 @@ export interface SubscriptionsDeps {
   readonly broker: Broker;
   readonly authContext: AuthContext;
   readonly protocol: () => Protocol;
-  /** Sends what was not asked for. */
+  /** Sends the client a push message. */
   readonly push: (bytes: Uint8Array) => void;
 }
 
 export class Subscriptions implements Subscriber {
   private readonly deps: SubscriptionsDeps;
-  /** By their text. */
+  /** The subscribed names, keyed by their text. */
   private readonly names: Readonly<Record<Subject, Map<string, Uint8Array>>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -48,7 +48,7 @@ export class Subscriptions implements Subscriber {
     return this.count('channel') + this.count('pattern') + this.count('shard') === 0;
   }
 
-  /** Resolves when it hears what is published at any node. */
+  /** Subscribes, and resolves once the connection receives messages published at any node. */
   async add(subject: Subject, names: readonly Uint8Array[]): Promise<Reply> {
     const told = names.map((name) => {
       this.names[subject].set(toLatin1(name), name);
@@ -58,7 +58,7 @@ export class Subscriptions implements Subscriber {
     return { type: 'several', replies: told };
   }
 
-  /** @param names none: all */
+  /** @param names The names to unsubscribe from, or none for all. */
   remove(subject: Subject, names: readonly Uint8Array[]): Reply {
     const known = this.names[subject];
     const { ended } = WORDS[subject];

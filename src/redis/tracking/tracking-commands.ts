@@ -1,4 +1,7 @@
-/** What CLIENT has for clients that cache what they read: TRACKING, CACHING, TRACKINGINFO and GETREDIR. Arguments are those behind that word. */
+/**
+ * Implements the CLIENT subcommands for client-side caching: TRACKING, CACHING, TRACKINGINFO and GETREDIR. Their
+ * arguments are those after the subcommand.
+ */
 import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
@@ -6,7 +9,7 @@ import type { RedisClient } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { Tracking, type TrackingOptions } from './tracking.js';
 
-/** @param args behind ON */
+/** @param args The arguments after ON. */
 export async function beginTracking(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const { service, pubSub } = client.node;
   const options = together(trackingOf(client)?.options, optionsIn(client, args));
@@ -53,7 +56,7 @@ function optionsIn({ others }: RedisClient, args: readonly Buffer[]): TrackingOp
   return { mode, noLoop, redirect, prefixes: mode === 'bcast' && prefixes.length === 0 ? [''] : prefixes };
 }
 
-/** Prefixes are added to those that it has; all else is replaced. */
+/** Merges tracking options: new prefixes are added to the existing ones, and everything else is replaced. */
 function together(before: TrackingOptions | undefined, options: TrackingOptions): TrackingOptions {
   const modes = new Set([before?.mode ?? options.mode, options.mode]);
   if (modes.size > 1 && (modes.has('bcast') || !modes.has('default'))) {
@@ -85,7 +88,7 @@ export function caching(client: RedisClient, args: readonly Buffer[]): Reply {
   return OK;
 }
 
-/** -1: it does not track; 0: it is told itself. */
+/** Returns the id of the redirect client, 0 if the client gets invalidations itself, or -1 if tracking is off. */
 export function redirectOf(client: RedisClient): number {
   const tracking = trackingOf(client);
   return tracking === undefined ? -1 : (tracking.options.redirect?.id ?? 0);

@@ -1,8 +1,9 @@
 /**
- * One connection with CLIENT TRACKING on: which of its reads are tracked, and how it is told to drop them.
+ * Handles one connection with CLIENT TRACKING on: which of its reads are tracked, and how it receives invalidations.
  *
- * A reply and an invalidation come from other nodes by different ways. So while a command about a key is not answered, the invalidation of that key
- * waits for the reply: else the client would drop nothing, and then keep the old value for ever. All others are written at once.
+ * A reply and an invalidation arrive from other nodes by different paths. While a command on a key is unanswered, that
+ * key's invalidation therefore waits for the reply; otherwise the client would have nothing to drop, and would then
+ * keep the stale value forever. All other invalidations are written immediately.
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
@@ -17,40 +18,46 @@ import { isError, type Reply, writtenReply } from '../resp/replies.js';
 export interface TrackingOptions {
   readonly mode: 'default' | 'bcast' | 'optin' | 'optout';
   readonly noLoop: boolean;
-  /** The connection that is told in its place. */
+  /** The connection that receives the invalidations instead. */
   readonly redirect: RedisClient | undefined;
-  /** In Latin-1; one at least with `bcast`, else none. */
+  /** The prefixes in Latin-1: at least one with `bcast`, and otherwise none. */
   readonly prefixes: readonly string[];
 }
 
-/** Commands whose reply is not sent yet: one, or those of a transaction. Keys are as the store has them, in Latin-1. */
+/**
+ * The commands whose reply has not been sent yet: a single one, or those of a transaction. Keys are in the store's
+ * form, in Latin-1.
+ */
 class Unsent {
   readonly named = new Set<string>();
   readonly read = new Set<string>();
-  /** With NOLOOP: keys that it changes for certain, of which no change has been heard yet; and those of which one has. */
+  /**
+   * With NOLOOP, the keys that the command definitely changes. They are in `own` until the change is reported, and in
+   * `passedOver` afterwards.
+   */
   readonly own = new Set<string>();
   readonly passedOver: string[] = [];
-  /** To be told behind the reply; undefined: all keys. */
+  /** The keys to invalidate after the reply; undefined means all keys. */
   invalid: string[] | undefined = [];
 }
 
 /**
- * Nodes do not tell who has changed a key. But these change theirs whenever they succeed, so that one change may be passed over: if that was
- * somebody else's, theirs comes after it.
+ * The commands that change their keys whenever they succeed. Nodes do not report who changed a key, but after one of
+ * these a single change can be skipped: if it was another client's, this command's own change follows it.
  */
 const ALWAYS_CHANGE = new Set('set setex psetex mset getset incr decr incrby decrby incrbyfloat'.split(' '));
 
 export class Tracking implements Tracker {
   options: TrackingOptions;
-  /** CLIENT CACHING has said that the next command is not as the others. */
+  /** Whether CLIENT CACHING has made the next command an exception. */
   isException = false;
   isRedirectBroken = false;
   private readonly client: RedisClient;
-  /** In their order. */
+  /** The commands whose replies have not been sent, in order. */
   private readonly unsent: Unsent[] = [];
-  /** Of the last command that was answered: its own changes that are still to be heard of, as in raft mode. */
+  /** The last answered command's own changes that have yet to be reported, as happens in raft mode. */
   private ownToCome = new Set<string>();
-  /** Since MULTI. */
+  /** The commands queued since MULTI. */
   private queued: Unsent | undefined;
 
   constructor(client: RedisClient, options: TrackingOptions) {
@@ -62,7 +69,10 @@ export class Tracking implements Tracker {
     return this.options.prefixes;
   }
 
-  /** With other options it may hear of other keys, so that nothing is passed over on account of before. */
+  /**
+   * Changes the options. The client may now be notified of other keys, so no change is skipped on account of earlier
+   * commands.
+   */
   change(options: TrackingOptions): void {
     this.options = options;
     this.isRedirectBroken = false;
@@ -70,7 +80,10 @@ export class Tracking implements Tracker {
     for (const own of this.owns) own.clear();
   }
 
-  /** Before the command begins, or is queued. What it returns is to be called when its reply is written. */
+  /**
+   * Call this before the command starts or is queued. The function that it returns must be called when the reply is
+   * written.
+   */
   onCommand(command: Command, args: readonly Buffer[]): ((reply: Reply) => void) | undefined {
     const { name, flags } = command;
     if (name === 'client') return undefined;
@@ -129,7 +142,7 @@ export class Tracking implements Tracker {
     }
   }
 
-  /** Holds the command up, in the order of its connection, until the nodes that lead its keys watch them. */
+  /** Delays the command, in connection order, until the primaries of its keys are watching them. */
   private track({ named, read }: Unsent): void {
     const { requests, node } = this.client;
     const awaited = [...read].flatMap((key) => node.pubSub.tracked.track(this, key) ?? []);
@@ -163,7 +176,7 @@ export class Tracking implements Tracker {
   }
 }
 
-/** As Redis has it: one for each prefix where it broadcasts, else one for each key. */
+/** Groups invalidated keys into messages as Redis does: one per prefix in broadcast mode, and otherwise one per key. */
 function inMessages(names: readonly Uint8Array[], prefixes: readonly string[]): readonly (readonly Uint8Array[])[] {
   if (prefixes.length === 0) return names.map((name) => [name]);
   const texts = names.map(toLatin1);

@@ -1,23 +1,23 @@
-/** What a node notes about the requests of its clients, for whoever looks at the cluster: how many, how fast, which keys. */
+/** Records a node's client requests for monitoring: their number, their latency and their keys. */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { type ErrorCode, ERRORS, type GrpcStatusName } from '../../base/errors.js';
 import type { Metrics } from '../../base/metrics.js';
 import { isWrite, type KvReply, type KvRequest } from '../../store/requests.js';
 import { SLOW_MS, SlowRequests } from './slow-requests.js';
 
-/** Of requests that clients have sent to this node, whoever carried them out. */
+/** The totals of the requests that clients sent to this node, whichever node executed them. */
 export interface RequestTotals {
   readonly reads: number;
   readonly writes: number;
-  /** Of the gets. */
+  /** The hits and misses of gets. */
   readonly hits: number;
   readonly misses: number;
-  /** For what is not the client's fault. */
+  /** The number of failures that were not the client's fault. */
   readonly failures: number;
   readonly latencies: readonly number[];
 }
 
-/** Asked for what cannot be, or may not, or given up: nothing of the cluster has failed. */
+/** The statuses of invalid, forbidden or cancelled requests, which are not failures of the cluster. */
 const FAULTS_OF_CLIENTS: ReadonlySet<GrpcStatusName> = new Set([
   ...(['INVALID_ARGUMENT', 'NOT_FOUND', 'FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const),
   ...(['UNAUTHENTICATED', 'PERMISSION_DENIED', 'CANCELLED'] as const),
@@ -29,7 +29,7 @@ export class Activity {
   private readonly wallMs: () => number;
   private readonly hitCounter;
   private readonly missCounter;
-  /** Since the node was started. */
+  /** The hits and misses since the node started. */
   allHits = 0;
   allMisses = 0;
   private reads = 0;
@@ -46,7 +46,7 @@ export class Activity {
     this.missCounter = metrics.counter('gets', { result: 'miss' });
   }
 
-  /** @param from the address of the client */
+  /** @param from The client's address. */
   onReply(request: KvRequest, reply: KvReply, ms: number, from: string): void {
     if (reply.type === 'pinned' || (reply.type === 'get' && reply.value !== null)) {
       this.hits++;
@@ -65,7 +65,7 @@ export class Activity {
     this.onAnswered(request, ms, code, from);
   }
 
-  /** Since the last time that it was asked. */
+  /** Returns the totals since the previous call, and resets them. */
   takeTotals(): RequestTotals {
     const { reads, writes, hits, misses, failures, latencies } = this;
     this.reads = this.writes = this.hits = this.misses = this.failures = 0;
@@ -84,7 +84,7 @@ export class Activity {
   }
 }
 
-/** The first one; empty where it is about none. */
+/** Returns a request's first key, or an empty one if it has none. */
 function keyOf(request: KvRequest): Uint8Array {
   switch (request.type) {
     case 'scan':
@@ -98,10 +98,13 @@ function keyOf(request: KvRequest): Uint8Array {
   }
 }
 
-/** The last one has everything above 12 seconds. */
+/** The number of latency buckets. The last one holds everything above 12 seconds. */
 export const LATENCY_BUCKETS = 48;
 
-/** How long requests took is counted in buckets that grow with the time: two to each doubling, from a microsecond on. Counts of several nodes add up. */
+/**
+ * Returns the histogram bucket of a latency. Buckets grow exponentially from one microsecond, with two per doubling.
+ * The counts of several nodes can be summed.
+ */
 export function bucketOf(ms: number): number {
   const microseconds = Math.max(1, Math.min(ms * 1000, 2 ** 30)) | 0;
   const power = 31 - Math.clz32(microseconds);
@@ -109,12 +112,12 @@ export function bucketOf(ms: number): number {
   return Math.min(LATENCY_BUCKETS - 1, 2 * power + (isUpperHalf ? 1 : 0));
 }
 
-/** Where a bucket begins, in ms. */
+/** Returns the lower bound of a bucket, in ms. */
 function startOf(bucket: number): number {
   return (2 ** (bucket >> 1) * (bucket % 2 === 0 ? 1 : 1.5)) / 1000;
 }
 
-/** Within which time so large a share of the requests was answered, in ms; undefined when there was none. */
+/** Returns the latency in ms within which this share of requests completed, or undefined if there were none. */
 export function percentile(counts: readonly number[], share: number): number | undefined {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
@@ -134,32 +137,39 @@ export function addCounts(all: readonly (readonly number[])[]): readonly number[
 
 export interface HotKey {
   readonly key: Uint8Array;
-  /** Of the requests of the last window that was full, about. */
+  /** The approximate number of requests in the last complete window. */
   readonly requests: number;
 }
 
 const MOST_COUNTERS = 256;
-/** Of a window: so many are all looked at, of twice as many every other one, on average, and so on. */
+/**
+ * Within a window, this many requests are all sampled. At twice as many, every second one is sampled on average, and so
+ * on.
+ */
 const ALL_UP_TO = 1_000;
 const MOST_GAP = 64;
-/** Told of a longer key. */
+/** Longer keys are truncated to this length. */
 const LONGEST_KEY_BYTES = 1_024;
 
 /**
- * Which keys get the most requests. The more requests there are, the fewer are looked at, down to one in 64, and of the keys only those are counted on
- * that come up often: with 256 counters every key is found that gets more than one request in 256 (Misra and Gries).
+ * Finds the keys that get the most requests. The sampling rate falls as requests increase, down to one in 64, and only
+ * frequent keys keep their counters: 256 counters find every key that gets more than one request in 256 (Misra and
+ * Gries).
  */
 export class HotKeys {
   private readonly random: () => number;
   private counters = new Map<string, number>();
   private requests = 0;
-  /** One in so many is looked at now. */
+  /** The current sampling interval: one in this many requests is sampled. */
   private gap = 1;
-  /** Requests until the next one that is. */
+  /** The number of requests until the next sample. */
   private left = 1;
   private last: readonly HotKey[] = [];
 
-  /** @param random from 0 to below 1: whoever sends in a fixed rhythm is not to fall between the looks */
+  /**
+   * @param random Returns a number in [0, 1). Sampling is random so that it cannot miss a client with a fixed request
+   *   pattern.
+   */
   constructor(random: () => number) {
     this.random = random;
   }
@@ -173,12 +183,15 @@ export class HotKeys {
     this.left = 1 + Math.floor(this.random() * (2 * this.gap - 1));
   }
 
-  /** Of the last full window, the busiest first. */
+  /** The hot keys of the last complete window, hottest first. */
   get busiest(): readonly HotKey[] {
     return this.last;
   }
 
-  /** The window is full. @param most so many keys are kept of it */
+  /**
+   * Ends the current window.
+   * @param most The number of keys to keep from it.
+   */
   turn(most: number): void {
     this.last = [...this.counters]
       .sort(([, a], [, b]) => b - a)

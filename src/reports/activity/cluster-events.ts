@@ -1,18 +1,21 @@
-/** What has happened to the nodes of a cluster lately, as one of them has seen it: who failed, came, went, leads, and got whose places. Pure. */
+/**
+ * Records recent cluster events as one node saw them: failures, joins, departures, leader changes and moves of shard
+ * positions. Pure.
+ */
 import type { ClusterMap } from '../../cluster/map/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
 
 export interface ClusterEvent {
-  /** In ms since 1970. */
+  /** The time in ms since the Unix epoch. */
   readonly atMs: number;
   readonly text: string;
 }
 
 const MOST_EVENTS = 100;
-/** Places move one after the other: those that go the same way within this time are one event. */
+/** Shard positions move one at a time, so moves between the same nodes within this interval form one event. */
 const TOGETHER_MS = 60_000;
 
-/** The newest of each way that places went. */
+/** The latest move of shard positions between two nodes. */
 interface Move {
   readonly way: string;
   readonly atMs: number;
@@ -23,11 +26,14 @@ export class ClusterEvents {
   private readonly events: ClusterEvent[] = [];
   private view: ClusterView | undefined;
   private map: ClusterMap | undefined;
-  /** Of whom that was told: a node that starts sees the others come, who were there before. */
+  /**
+   * The nodes that were reported as gone. Only these are reported as back, because a starting node also sees nodes
+   * appear that were there all along.
+   */
   private readonly gone = new Set<string>();
   private moves: readonly Move[] = [];
 
-  /** The newest first. */
+  /** The events, newest first. */
   get all(): readonly ClusterEvent[] {
     const moves = this.moves.map(({ way, atMs, places }) => ({
       atMs,
@@ -38,7 +44,7 @@ export class ClusterEvents {
 
   onView(view: ClusterView, atMs: number): void {
     const before = this.view;
-    // Whoever sees too few others may be cut off himself: what he misses says nothing.
+    // A node that sees too few others may itself be partitioned, so the nodes that it misses prove nothing.
     if (view.members.length === 0 || view.up < view.needed) return;
     this.view = view;
     if (before === undefined) return;
@@ -87,10 +93,10 @@ function changesOf(before: ClusterView, now: ClusterView): readonly string[] {
   ];
 }
 
-/** Several nodes tell of the same within this time. */
+/** Reports of the same event from several nodes fall within this interval. */
 const SAME_MS = 15_000;
 
-/** Each event once, as it was seen first; the newest first. */
+/** Merges the events of several nodes, keeping the first observation of each. Returns them newest first. */
 export function eventsTogether(all: readonly (readonly ClusterEvent[])[]): readonly ClusterEvent[] {
   const kept: ClusterEvent[] = [];
   for (const event of all.flat().sort((a, b) => a.atMs - b.atMs)) {

@@ -1,21 +1,21 @@
-/** Who is connected to a node, and from where. Pure. */
+/** Summarises the clients connected to a node and where they come from. Pure. */
 
-/** Connections of one kind from one machine by one user. */
+/** The connections that share a protocol, a machine and a user. */
 export interface ConnectedClients {
-  /** The address of the machine. */
+  /** The address of the client's machine. */
   readonly from: string;
-  /** How they speak: gRPC, Redis or Redis Cluster. */
+  /** The protocol: gRPC, Redis or Redis Cluster. */
   readonly protocol: string;
-  /** Empty where nobody is asked who he is. */
+  /** The user name, or empty if authentication is off. */
   readonly user: string;
   readonly connections: number;
-  /** Of these, those that listen to channels. */
+  /** The number of these connections that subscribe to channels. */
   readonly listening: number;
 }
 
 export type Connected = Omit<ConnectedClients, 'connections'>;
 
-/** The most connections first. */
+/** Groups the connections, and sorts the groups by descending count. */
 export function countClients(all: readonly (Connected | ConnectedClients)[]): readonly ConnectedClients[] {
   const counts = new Map<string, ConnectedClients>();
   for (const client of all) {

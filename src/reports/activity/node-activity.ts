@@ -1,4 +1,4 @@
-/** What a node tells of its work in the last day, and what several nodes come to together. Pure. */
+/** Defines a node's activity report for the last day, and aggregates the reports of several nodes. Pure. */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { shownName } from '../../store/databases.js';
@@ -10,40 +10,40 @@ import type { ConnectedClients } from './connected-clients.js';
 import { addCounts, type HotKey, percentile, type RequestTotals } from './activity.js';
 import type { SlowRequest } from './slow-requests.js';
 
-/** A few seconds of a node. */
+/** A node's activity during a few seconds. */
 export interface ActivitySample extends RequestTotals {
-  /** In ms since 1970. */
+  /** The end of the sample, in ms since the Unix epoch. */
   readonly endMs: number;
   readonly lengthMs: number;
-  /** Values ended to make room. */
+  /** The number of values evicted to free memory. */
   readonly evictions: number;
-  /** How late the main thread was at most, about. */
+  /** The approximate maximum event-loop lag of the main thread. */
   readonly lateMs: number;
-  /** At its end; 0 from a node of release 0.2.0. */
+  /** The keys and bytes held at the end of the sample, or 0 from a node of release 0.2.0. */
   readonly keys: number;
   readonly bytes: number;
-  /** Undefined from a node of an earlier release. */
+  /** The resident memory, or undefined from a node of an earlier release. */
   readonly residentBytes?: number | undefined;
 }
 
 export interface NodeActivity {
   readonly nodeId: string;
-  /** When it was told, by the clock that all other times are of, in ms since 1970. */
+  /** When the report was made, in ms since the Unix epoch, on the clock of all its other times. */
   readonly nowMs: number;
-  /** The oldest first. */
+  /** The samples, oldest first. */
   readonly samples: readonly ActivitySample[];
-  /** The newest first. */
+  /** The slow requests, newest first. */
   readonly slow: readonly SlowRequest[];
-  /** Of the last minute that was full. */
+  /** The hot keys of the last complete window. */
   readonly busiest: readonly HotKey[];
   readonly largest: readonly LargeValue[];
-  /** Other nodes are not counted. */
+  /** The connected clients, excluding other nodes. */
   readonly clients: readonly ConnectedClients[];
-  /** The newest first. */
+  /** The cluster events, newest first. */
   readonly events: readonly ClusterEvent[];
 }
 
-/** The same by another clock, which shows `nowMs` now. */
+/** Shifts a report's times to another clock, which currently reads `nowMs`. */
 export function byClock(nowMs: number, activity: NodeActivity): NodeActivity {
   const ahead = nowMs - activity.nowMs;
   return {
@@ -55,26 +55,26 @@ export function byClock(nowMs: number, activity: NodeActivity): NodeActivity {
   };
 }
 
-/** A moment of the whole cluster, or of one node. */
+/** The figures of the whole cluster or of one node at one point in time. */
 export interface Moment {
   readonly endMs: number;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
   readonly failuresPerSecond: number;
   readonly evictionsPerSecond: number;
-  /** 0 to 1; null without gets. */
+  /** The hit rate from 0 to 1, or null if there were no gets. */
   readonly hitRate: number | null;
-  /** Null without requests. */
+  /** The latency percentiles, or null if there were no requests. */
   readonly p50Ms: number | null;
   readonly p99Ms: number | null;
   readonly lateMs: number;
   readonly keys: number;
   readonly bytes: number;
-  /** Null if a node does not report it. */
+  /** The resident memory, or null if a node does not report it. */
   readonly residentBytes: number | null;
 }
 
-/** @param samples of one span of time, of one node or several */
+/** @param samples The samples of one time span, from one node or several. */
 export function momentOf(endMs: number, samples: readonly ActivitySample[]): Moment {
   const rate = (of: (sample: ActivitySample) => number): number =>
     samples.reduce((sum, sample) => sum + (1000 * of(sample)) / Math.max(1, sample.lengthMs), 0);
@@ -96,10 +96,13 @@ export function momentOf(endMs: number, samples: readonly ActivitySample[]): Mom
   };
 }
 
-/** Of a node that has not told of a moment yet what it held just before is counted. */
+/** If a node has not reported a span yet, what it held up to this many spans earlier is counted. */
 const MISSED_SPANS = 3;
 
-/** The cluster as a whole, moment by moment. Each node takes a sample in each span. @param isCopied whether every node has all keys */
+/**
+ * Aggregates the whole cluster span by span. Each node takes one sample per span.
+ * @param isCopied Whether every node holds all keys.
+ */
 export function momentsOf(nodes: readonly NodeActivity[], spanMs: number, isCopied = false): readonly Moment[] {
   const spans = new Map<number, Map<string, ActivitySample>>();
   for (const { nodeId, samples } of nodes) {
@@ -127,11 +130,14 @@ export function momentsOf(nodes: readonly NodeActivity[], spanMs: number, isCopi
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-/** Samples of earlier hours are of so long. */
+/** The length of the samples that are older than an hour. */
 const LONG_SPAN_MS = 300_000;
 const MOST_LATE_MS = 2_000;
 
-/** A day of them: those that are older than an hour are put together, by the same times at all nodes. @param samples the oldest first */
+/**
+ * Keeps a day of samples, merging those older than an hour at the same boundaries on all nodes.
+ * @param samples The samples, oldest first.
+ */
 export function keptSamples(samples: readonly ActivitySample[], nowMs: number): readonly ActivitySample[] {
   const isOld = ({ endMs }: ActivitySample): boolean => spanOf(endMs) * LONG_SPAN_MS <= nowMs - HOUR_MS;
   const spans = new Map<number, ActivitySample[]>();
@@ -144,7 +150,7 @@ export function keptSamples(samples: readonly ActivitySample[], nowMs: number): 
   return [...[...spans.values()].map(together), ...samples.filter((sample) => !isOld(sample))];
 }
 
-/** A sample that ends with a span belongs to it, though it was taken a little late. */
+/** Returns a sample's span. A sample that ends with a span belongs to it, even if it was taken slightly late. */
 const spanOf = (endMs: number): number => Math.ceil((endMs - MOST_LATE_MS) / LONG_SPAN_MS);
 
 function together(samples: readonly ActivitySample[]): ActivitySample {
@@ -166,7 +172,7 @@ function together(samples: readonly ActivitySample[]): ActivitySample {
   };
 }
 
-/** The same keys of several nodes added up, the busiest first. */
+/** Sums the hot keys of several nodes, and returns them hottest first. */
 export function hottestOf(nodes: readonly NodeActivity[]): readonly HotKey[] {
   const sums = new Map<string, HotKey>();
   for (const { key, requests } of nodes.flatMap(({ busiest }) => busiest)) {
@@ -176,7 +182,7 @@ export function hottestOf(nodes: readonly NodeActivity[]): readonly HotKey[] {
   return [...sums.values()].sort((a, b) => b.requests - a.requests);
 }
 
-/** Each once: in raft mode every node has them all. */
+/** Returns the largest values without duplicates, since in raft mode every node has all of them. */
 export function largestOf(nodes: readonly NodeActivity[]): readonly LargeValue[] {
   const values = new Map(nodes.flatMap(({ largest }) => largest).map((value) => [toLatin1(value.key), value]));
   return [...values.values()].sort((a, b) => b.valueBytes - a.valueBytes);
@@ -189,9 +195,8 @@ export function slowestFirst(nodes: readonly NodeActivity[]): readonly (SlowRequ
 }
 
 /**
- * What somebody may know of the activity of a node: numbers all, keys only those that he may read.
- *
- * @param authContext undefined while nobody knows who may what
+ * Filters a node's activity for a user, who sees all figures but only the keys that it may read.
+ * @param authContext Undefined while the users are not yet known.
  */
 export function visibleTo(authContext: AuthContext | undefined, activity: NodeActivity): NodeActivity {
   const { slow, busiest, largest } = activity;

@@ -1,14 +1,14 @@
-/** The metrics of requests: how many a node is asked, by whichever door, how they end and how long they take. */
+/** Records the request metrics of a node across all listeners: count, outcome and duration. */
 import { asDcacheError } from '../../base/errors.js';
 import type { Counter, Histogram, Metrics } from '../../base/metrics.js';
 
 interface SeriesOfRpc {
   readonly durations: Histogram;
-  /** By OK or error code. */
+  /** The reply counters, keyed by OK or the error code. */
   readonly answers: Map<string, Counter>;
 }
 
-/** Keeps the series that it counts in: finding one by its labels costs more than counting. */
+/** Caches the series that it updates, because looking one up by its labels costs more than counting. */
 export class RequestCounts {
   private readonly metrics: Metrics;
   private readonly byRpc = new Map<string, SeriesOfRpc>();
@@ -17,7 +17,11 @@ export class RequestCounts {
     this.metrics = metrics;
   }
 
-  /** @param code of the table of errors, or OK. @param startedAtMs by performance.now(). @returns how long it took, in ms */
+  /**
+   * @param code A code from the error table, or OK.
+   * @param startedAtMs The start time on the performance.now() clock.
+   * @returns The request's duration in ms.
+   */
   onAnswered(rpc: string, code: string, startedAtMs: number): number {
     const series = this.byRpc.get(rpc) ?? this.open(rpc);
     let answers = series.answers.get(code);
@@ -31,7 +35,7 @@ export class RequestCounts {
     return ms;
   }
 
-  /** Does the work and counts how it ended. Rejects with a DcacheError. */
+  /** Runs `work` and records its outcome. Rejects with a DcacheError. */
   async run<Result>(rpc: string, work: () => Promise<Result>): Promise<Result> {
     const startedAtMs = performance.now();
     try {

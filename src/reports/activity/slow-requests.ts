@@ -1,23 +1,23 @@
-/** The latest requests that took long, as many as Redis keeps. */
+/** Keeps the most recent slow requests, as many as Redis does. */
 
-/** Slower ones are kept: what Redis has for `slowlog-log-slower-than`. */
+/** Slower requests are recorded. This is Redis's default for `slowlog-log-slower-than`. */
 export const SLOW_MS = 10;
 export const MAX_SLOW_REQUESTS = 128;
-/** Told of a longer key. */
+/** Longer keys are truncated to this length. */
 const LONGEST_KEY_BYTES = 128;
 
 export interface SlowRequest {
-  /** Counted from 0 on since the node was started. */
+  /** A sequence number, counted from 0 since the node started. */
   readonly id: number;
-  /** When it was answered, in ms since 1970. */
+  /** When the request completed, in ms since the Unix epoch. */
   readonly atMs: number;
   readonly ms: number;
   readonly type: string;
-  /** The first one; empty where it is about none. */
+  /** The request's first key, or empty if it has none. */
   readonly key: Uint8Array;
-  /** OK, or the code that it failed with. */
+  /** OK, or the request's error code. */
   readonly code: string;
-  /** The address of the client. */
+  /** The client's address. */
   readonly from: string;
 }
 
@@ -25,7 +25,7 @@ export class SlowRequests {
   private readonly requests: SlowRequest[] = [];
   private nextId = 0;
 
-  /** The newest first. */
+  /** The slow requests, newest first. */
   get all(): readonly SlowRequest[] {
     return this.requests.toReversed();
   }

@@ -1,13 +1,22 @@
-/** Whether a cluster of ecc mode serves, what it bears, and what it has lost, by its report. Pure. */
+/**
+ * Derives from its report whether an ecc-mode cluster is serving, how many failures it tolerates and what it has lost.
+ * Pure.
+ */
 import type { MapReport } from '../../cluster/map/map-report.js';
 import { serviceState, type ServiceState } from '../../cluster/service-state.js';
 import { zonesMayFail } from '../../cluster/placement/zones.js';
 import type { ClusterReport } from '../cluster-report.js';
 
-/** What may fail in ecc mode while everything is served; nothing while it is not. For programs. */
+/**
+ * The failures that an ecc-mode cluster tolerates, in machine-readable form. It is empty unless the cluster is fully
+ * serving.
+ */
 export interface FaultTolerance {
   readonly nodesMayFail?: number;
-  /** Whole zones, whichever; left out where there is one only, and where each node is alone in its own. */
+  /**
+   * The number of arbitrary whole zones that may fail. Omitted if there is only one zone, or each node is alone in its
+   * own.
+   */
   readonly zonesMayFail?: number;
 }
 
@@ -18,18 +27,21 @@ export function faultToleranceOf(report: ClusterReport): FaultTolerance {
   return { nodesMayFail, ...(zonesMayFail === undefined ? {} : { zonesMayFail }) };
 }
 
-/** Whether the cluster serves and how many more nodes may fail. */
+/** Returns whether the cluster is serving and how many more nodes may fail. */
 export function serviceStateOf(report: ClusterReport, map: MapReport): ServiceState {
   return stateOf(report, map, map.k + map.m);
 }
 
-/** Whether data are lost: groups that wait for a decision, or a declared loss that nobody has acknowledged. A cold start is none. */
+/**
+ * Returns whether data is lost: groups await a decision, or a declared loss is unacknowledged. A cold start does not
+ * count.
+ */
 export function reportsLoss(report: ClusterReport): boolean {
   const isDeclared = report.map?.groups.some(({ loss }) => loss === 'declared') ?? false;
   return isDeclared || lostGroups(report).length > 0;
 }
 
-/** Groups that have lost more than the code can bear and wait for a decision. Ascending. */
+/** Returns the groups that have lost more nodes than the code tolerates and await a decision, in ascending order. */
 export function lostGroups({ nodes }: ClusterReport): readonly number[] {
   return [...new Set(nodes.flatMap(({ ecc }) => ecc?.lostGroups ?? []))].sort((a, b) => a - b);
 }

@@ -1,4 +1,7 @@
-/** `cluster recover --explain`: what a cluster lacks, what is being done about it, in which order and why, in plain words. Pure. */
+/**
+ * Implements `cluster recover --explain`, which describes what a cluster lacks, what is being done about it, in which
+ * order and why. Pure.
+ */
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { assertNever } from '../../base/assert.js';
 import type { MapReport } from '../../cluster/map/map-report.js';
@@ -12,18 +15,21 @@ import { describeProgress, progressEvent } from './recovery-events.js';
 export type StartCommand = (node: NodeReport, report: ClusterReport) => string;
 
 export interface Explanation {
-  /** As in `cluster status`. */
+  /** The same summary as in `cluster status`. */
   readonly summary: string;
   readonly missing: readonly string[];
-  /** What the cluster does about it by itself. */
+  /** What the cluster is doing about it automatically. */
   readonly underWay: readonly string[];
-  /** In which order, and why in that one; empty when nothing is under way. */
+  /** The order of the steps and the reasons for it. Empty if nothing is in progress. */
   readonly order: readonly string[];
-  /** What only a person can do. */
+  /** The steps that only the operator can take. */
   readonly toDo: readonly string[];
 }
 
-/** @param state of all nodes of the report. @param startCommand that starts a node again */
+/**
+ * @param state The recovery state of all nodes in the report.
+ * @param startCommand Returns the command that restarts a node.
+ */
 export function explain(
   report: ClusterReport,
   state: readonly RecoveringNode[],
@@ -91,14 +97,14 @@ const ANEW =
   'or, if a majority of the disks is permanently lost, no new node can be admitted: stop all nodes, remove ' +
   'their data directories, and start a new cluster';
 
-/** Without a majority nobody is taken in, under whatever name. */
+/** Returns whether a leader can be elected. Without a majority, no node can join under any name. */
 function canElect({ nodes, up, needed }: ClusterReport): boolean {
   return up >= needed || nodes.some(({ role }) => role === 'leader');
 }
 
 const DOES_NOT_SERVE = 'is up, but not serving';
 
-/** Each reason once, for all whom it keeps. */
+/** Lists each reason once, with all the nodes that it keeps from serving. */
 function whoDoesNotServe(missing: readonly RecoveringNode[]): readonly string[] {
   const starting = missing.filter(({ stage }) => stage === 'starting');
   return [...new Set(starting.map(({ reason }) => reason))].map((told) => {
@@ -206,7 +212,10 @@ function elsewhere(node: NodeReport): string {
     : `or replace it with another machine${aboutHost(command)}: ${command}`;
 }
 
-/** Nobody leaves a group that is lost, so nobody else gets the place: somebody of that name has to be there before the loss can be declared. */
+/**
+ * Returns whether a lost group is waiting for this node. No node leaves a lost group, so its position is not
+ * reassigned, and a node of that name must be up before the loss can be declared.
+ */
 function isAwaited(nodeId: string, report: ClusterReport): boolean {
   const lost = lostGroups(report);
   const groups = report.map?.groups.filter(({ id }) => lost.includes(id)) ?? [];
@@ -221,7 +230,7 @@ function letInAgain(nodeId: string, report: ClusterReport): string {
   );
 }
 
-/** What has to be done before the loss of data can be declared that were to begin empty on that node, which is not there. */
+/** Returns the steps needed before a loss can be declared whose partitions would restart empty on this absent node. */
 export function toBeginEmpty(nodeId: string, report: ClusterReport, startCommand: StartCommand): readonly string[] {
   const row = report.nodes.find((node) => node.nodeId === nodeId);
   if (row === undefined) return [letInAgain(nodeId, report)];
@@ -246,7 +255,7 @@ function decisions(report: ClusterReport): readonly string[] {
     : [];
 }
 
-/** How near to the edge the worst group is. */
+/** Describes how close the least redundant group is to failing. */
 function thinnestGroup({ nodes }: ClusterReport, { k, groups }: MapReport): readonly string[] {
   const lives = new Map(nodes.map(({ nodeId, ecc }) => [nodeId, ecc?.incarnation]));
   const counts = groups.map(({ id, positions }) => ({
@@ -264,7 +273,10 @@ function thinnestGroup({ nodes }: ClusterReport, { k, groups }: MapReport): read
   ];
 }
 
-/** "n2 leads partition 0 of group 2", "n1, n2 and n3 lead 12 partitions"; empty where nobody leads for the node. Nobody does while too few nodes are up. */
+/**
+ * Describes the acting primaries for a node, such as "n2 leads partition 0 of group 2" or "n1, n2 and n3 lead 12
+ * partitions". Empty if there are none, as is the case while too few nodes are up.
+ */
 function actingFor({ nodes, map, up, needed }: ClusterReport, nodeId: string): string {
   if (map === undefined || up < needed) return '';
   const others = new Set(nodes.filter((node) => node.up && node.nodeId !== nodeId).map((node) => node.nodeId));

@@ -1,4 +1,4 @@
-/** What is wrong in a cluster, as far as its nodes can tell, and what somebody can do about it. Pure. */
+/** Identifies the problems that a cluster's nodes can detect, and what the operator can do about them. Pure. */
 import type { RecoveringNode } from '../../recovery/recovery-state.js';
 import type { ClusterReport } from '../cluster-report.js';
 import { explain } from './explanation.js';
@@ -8,30 +8,33 @@ import { startCommand } from './start-command.js';
 export interface Finding {
   readonly severity: 'problem' | 'hint';
   readonly text: string;
-  /** Sentences; a command to type stands behind a colon, at the end. */
+  /** The advice, as sentences. A command to type comes at the end, after a colon. */
   readonly toDo: readonly string[];
 }
 
-/** What an overview says of a node, as far as it is looked at here. */
+/** The fields of a node's overview that this module examines. */
 export interface NodeLoad {
   readonly nodeId: string;
   readonly up: boolean;
   readonly capBytes: number;
   readonly freeBytes: number;
-  /** Of the last minute; 0 unless it was asked for so long. */
+  /** The shortest round-trip time within the last minute, or 0 unless it has been measured for that long. */
   readonly leastAnswerMs: number;
   readonly timeline: Readonly<Record<'endMs' | 'lateMs', readonly (number | null)[]>>;
 }
 
-/** A main thread that is late by so much, or an answer that takes as long, can be felt. */
+/** Event-loop lag or a round-trip time of this length is noticeable. */
 const SLOW_MS = 50;
-/** A busy machine is slow for a moment now and then: only what lasts is worth a word. */
+/** Only slowness that lasts this long is reported, since a busy machine is briefly slow now and then. */
 const LASTING_MS = 60_000;
-/** So many times slower than the usual node: with all of them slow it is the machine, or the load. */
+/**
+ * The factor by which a node must be slower than the median. If all nodes are slow, the cause is the machine or the
+ * load.
+ */
 const SLOWER_THAN_OTHERS = 4;
-/** A key with such a share of the requests is work for one node only. */
+/** A key with this share of the requests is a hot key, whose load falls on a single node. */
 const HOT_SHARE = 0.2;
-/** Fewer requests for a key trouble nobody. */
+/** A key with a lower request rate causes no trouble. */
 const HOT_PER_SECOND = 100;
 const LEAST_FREE = 0.05;
 
@@ -63,7 +66,7 @@ export function findingsOf(
   ];
 }
 
-/** @param isWhole whether the cluster could do without one of its nodes for a moment */
+/** @param isWhole Whether the cluster can tolerate the brief absence of one node. */
 function slowNodes(nodes: readonly NodeLoad[], isWhole: boolean): readonly Finding[] {
   const up = nodes.filter((node) => node.up);
   return up.flatMap((node) => {
@@ -78,14 +81,17 @@ function slowNodes(nodes: readonly NodeLoad[], isWhole: boolean): readonly Findi
   });
 }
 
-/** Of the last minute; 0 unless it is all known. */
+/** Returns the smallest event-loop lag of the last minute, or 0 unless the whole minute is known. */
 function leastLateMs({ timeline: { endMs, lateMs } }: NodeLoad): number {
   const sinceMs = (endMs.at(-1) ?? 0) - LASTING_MS;
   if ((endMs[0] ?? Infinity) > sinceMs) return 0;
   return Math.min(...lateMs.filter((_, i) => (endMs[i] ?? 0) > sinceMs).map((ms) => ms ?? 0));
 }
 
-/** "was late by 200 ms or more, the others by 20 ms", if that is much more than usual. */
+/**
+ * Returns a phrase such as "was late by 200 ms or more, the others by 20 ms" if the node is much slower than the
+ * others.
+ */
 function outstanding(
   node: NodeLoad,
   others: readonly NodeLoad[],

@@ -1,11 +1,14 @@
-/** What a node has in the groups of ecc mode, and who would take its places, by the word of the cluster. Pure. */
+/** Derives from the cluster report a node's shard positions in ecc mode, and which nodes would take them over. Pure. */
 import { PLACEMENT_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import { assignPositions, type GroupPositions } from '../../cluster/placement/position-assignment.js';
 import { shardPositionsHeld } from '../../cluster/placement/shard-counts.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 
 export interface NodePart {
-  /** Partitions that it leads, and groups that it is in sync in; 0 while it is down, and in raft mode. */
+  /**
+   * The number of partitions for which the node is primary, and of groups in which it is in sync. Both are 0 while it
+   * is down, and in raft mode.
+   */
   readonly led: number;
   readonly held: number;
 }
@@ -20,12 +23,12 @@ export function partOf({ map, nodes }: ClusterReport, nodeId: string): NodePart 
   };
 }
 
-/** In how many groups a place is that node's. */
+/** Returns the number of groups in which the node has a shard position. */
 export function placesLeft(report: ClusterReport, nodeId: string): number {
   return placesOfGroups(report).filter(({ holders }) => holders.includes(nodeId)).length;
 }
 
-/** Who has the places now that were that node's before. */
+/** Returns the nodes that now hold the shard positions that this node held before. */
 export function takersOf(before: ClusterReport, after: ClusterReport, nodeId: string): readonly string[] {
   const now = placesOfGroups(after);
   return placesOfGroups(before).flatMap(({ id, holders }) => {
@@ -35,13 +38,19 @@ export function takersOf(before: ClusterReport, after: ClusterReport, nodeId: st
 }
 
 export interface Successors {
-  /** Who would get its places, each once, in the order of groups. */
+  /** The nodes that would get its shard positions, each once, in group order. */
   readonly nodes: readonly string[];
-  /** Places that would wait: there are nodes outside their groups, and none has room. */
+  /**
+   * The number of shard positions that would wait, because there are nodes outside their groups but none has enough
+   * free memory.
+   */
   readonly withoutRoom: number;
 }
 
-/** Who would get the places of that node if it were given up now, as cluster/placement/replacement-plan.ts chooses. */
+/**
+ * Returns the nodes that would get this node's shard positions if it were replaced now, as
+ * cluster/placement/replacement-plan.ts chooses them.
+ */
 export function successorsOf(report: ClusterReport, nodeId: string): Successors {
   const groups = placesOfGroups(report);
   const others = report.nodes.filter((node) => node.up && node.nodeId !== nodeId);
@@ -62,7 +71,10 @@ function countsPlaces({ clusterVersion }: ClusterReport): boolean {
   return clusterVersion >= PLACEMENT_CLUSTER_VERSION;
 }
 
-/** With the places that each has room for. Before places are counted one node that has none takes them all. */
+/**
+ * Returns the candidate nodes with the number of shard positions that each can hold. Before the cluster version that
+ * counts positions, one node that has none takes them all.
+ */
 function takersAmong(nodes: readonly NodeReport[], report: ClusterReport): ReadonlyMap<string, number> {
   if (countsPlaces(report)) return new Map(nodes.map(({ nodeId, ecc }) => [nodeId, shardCapacity(ecc)]));
   const held = shardPositionsHeld(placesOfGroups(report));
@@ -73,7 +85,9 @@ function takersAmong(nodes: readonly NodeReport[], report: ClusterReport): Reado
   return new Map(spare === undefined ? [] : [[spare, Infinity]]);
 }
 
-/** None while it says that what it holds does not fit. */
+/**
+ * Returns how many shard positions a node can hold, which is 0 while it reports that its current share does not fit.
+ */
 function shardCapacity(ecc: NodeReport['ecc']): number {
   return ecc === undefined || ecc.refillPauseMs > 0 ? 0 : ecc.mostPlaces;
 }

@@ -1,6 +1,7 @@
 /**
- * A cluster at a glance, for whoever is on call: put together from the report of all nodes and what they have done lately. The page of each node and
- * `dcache top` show the same. Plain data, with texts that may be shown as they are. Pure.
+ * Builds a cluster overview for the on-call operator from the report of all nodes and their recent activity. Each
+ * node's web dashboard and `dcache top` both show it. It is plain data, with strings that can be displayed as they are.
+ * Pure.
  */
 import { presentLine } from '../../base/bytes.js';
 import { legible } from '../../base/legible.js';
@@ -25,43 +26,43 @@ import { healthOf, isServing, type HealthState } from './health.js';
 import { recoveryLines, summary, waitingPlaces } from './sentences.js';
 
 export interface Overview {
-  /** In ms since 1970. */
+  /** The time of the overview, in ms since the Unix epoch. */
   readonly atMs: number;
   readonly mode: string;
   readonly serves: boolean;
   readonly health: HealthState;
   readonly summary: string;
-  /** What is wrong, the worst first, and what to type. */
+  /** The problems, worst first, with the commands that address them. */
   readonly findings: readonly Finding[];
   readonly recovery: readonly string[];
   readonly now: Moment;
-  /** Of all nodes. */
+  /** The totals over all nodes. */
   readonly total: Total;
   readonly nodes: readonly NodeOverview[];
-  /** ecc mode: who leads and holds what. */
+  /** In ecc mode, the primaries and holders of each group. */
   readonly groups: readonly GroupOverview[];
-  /** Of the whole cluster. */
+  /** The timeline of the whole cluster. */
   readonly timeline: Timeline;
   readonly busiest: readonly { readonly key: string; readonly share: number; readonly perSecond: number }[];
   readonly largest: readonly { readonly key: string; readonly bytes: number }[];
   readonly slow: readonly SlowOverview[];
   readonly clients: readonly ClientOverview[];
-  /** What has happened lately, the newest first. */
+  /** The recent events, newest first. */
   readonly events: readonly ClusterEvent[];
 }
 
 export interface Total {
   readonly keys: number;
   readonly bytes: number;
-  /** The sum over the nodes that are up; null if one of them does not report it. */
+  /** The sum over the nodes that are up, or null if one of them does not report it. */
   readonly residentBytes: number | null;
-  /** 0 without a cap. */
+  /** The memory limit and the free memory, which are 0 without a limit. */
   readonly capBytes: number;
   readonly freeBytes: number;
 }
 
 export interface ClientOverview extends ConnectedClients {
-  /** Names of those that they are connected to. */
+  /** The names of the nodes to which these clients are connected. */
   readonly nodes: readonly string[];
 }
 
@@ -70,7 +71,7 @@ export interface NodeOverview {
   readonly up: boolean;
   readonly role: string;
   readonly notServing: string;
-  /** It would serve if more of the others were up. */
+  /** Whether the node would serve if more of the others were up. */
   readonly isShortOfNodes: boolean;
   readonly clientAddress: string;
   readonly httpAddress: string;
@@ -79,16 +80,16 @@ export interface NodeOverview {
   readonly keys: number;
   readonly bytes: number;
   readonly bytesFor: Readonly<Record<string, number>>;
-  /** Null if the node is down or does not report it. */
+  /** The resident memory, or null if the node is down or does not report it. */
   readonly residentBytes: number | null;
   readonly capBytes: number;
   readonly freeBytes: number;
-  /** Partitions that it leads, and groups that it is in sync in. */
+  /** The number of partitions for which the node is primary, and of groups in which it is in sync. */
   readonly leads: number;
   readonly holds: number;
   readonly answerMs: number;
   readonly leastAnswerMs: number;
-  /** Undefined where it tells nothing: it is down, or of an earlier release. */
+  /** The current figures, or undefined if the node is down or runs an earlier release that reports none. */
   readonly now: Moment | undefined;
   readonly timeline: Timeline;
 }
@@ -97,16 +98,16 @@ export interface GroupOverview {
   readonly id: number;
   readonly positions: readonly {
     readonly holder: string;
-    /** data or parity */
+    /** Either data or parity. */
     readonly role: string;
-    /** in-sync, joining or out */
+    /** One of in-sync, joining and out. */
     readonly state: string;
-    /** Empty at parity positions, and while nobody leads. */
+    /** The partition's primary. Empty at parity positions, and while there is none. */
     readonly primary: string;
   }[];
 }
 
-/** Columns of numbers, to three digits; null where there is nothing to say. */
+/** Columns of numbers rounded to three digits, with null where there is no value. */
 export type Timeline = Readonly<Record<TimelineColumn, readonly (number | null)[]>>;
 
 export type TimelineColumn = keyof Moment;
@@ -116,30 +117,30 @@ export interface SlowOverview {
   readonly atMs: number;
   readonly ms: number;
   readonly type: string;
-  /** Empty where it is about none, or may not be shown. */
+  /** The request's key, or empty if it has none or it may not be shown. */
   readonly key: string;
   readonly code: string;
 }
 
-/** Samples of nodes are taken down in spans of this length. */
+/** The interval at which nodes take samples. */
 export const SPAN_MS = 5_000;
-/** What counts as now. */
+/** The age up to which a sample counts as current. */
 const NOW_MS = 3 * SPAN_MS;
-/** Keys with a smaller share of the requests do not stand out. */
+/** Keys with a smaller share of the requests are not listed as hot. */
 const LEAST_SHARE = 0.01;
-/** Where next to nothing is asked, every key would. */
+/** The minimum request rate of a hot key. With almost no traffic, every key would otherwise qualify. */
 const LEAST_PER_SECOND = 1;
-/** Busy keys are counted over so many. */
+/** The number of spans over which hot keys are counted. */
 export const BUSY_SPANS = 4;
 const MOST_ROWS = 20;
-/** In characters; more would push the figures out of sight. */
+/** The longest key shown, in characters. A longer one would push the figures out of view. */
 const LONGEST_KEY = 120;
-/** What a finding has to know of the past: a minute, and the span that it begins in. */
+/** The history that findings need: a minute, plus the span in which it begins. */
 export const FINDINGS_MS = 60_000 + 2 * SPAN_MS;
 
 /**
- * @param activity of the nodes that tell it, keys only as far as they may be shown
- * @param whole makes commands in a text whole (typed-commands.ts)
+ * @param activity The activity of the nodes that report it, with only the keys that may be shown.
+ * @param whole Completes the commands in a text (typed-commands.ts).
  */
 export function overviewOf(
   report: ClusterReport,
@@ -201,7 +202,7 @@ function totalOf({ nodes, mode }: ClusterReport): Total {
   };
 }
 
-/** The same machine, protocol and user at several nodes is one row. */
+/** Merges the clients with the same machine, protocol and user on several nodes into one row. */
 function clientsOf(activity: readonly NodeActivity[]): readonly ClientOverview[] {
   const isSame = (a: Connected, b: Connected): boolean =>
     a.from === b.from && a.protocol === b.protocol && a.user === b.user;
@@ -246,7 +247,7 @@ function nodeOverview(
   };
 }
 
-/** Of the last seconds, by the clocks of the nodes: the latest sample of each. */
+/** Aggregates each node's latest sample from the last few seconds, by the nodes' clocks. */
 function nowOf(activity: readonly NodeActivity[], atMs: number): Moment {
   const latest = activity.flatMap(({ samples }) => samples.at(-1) ?? []);
   return momentOf(

@@ -1,29 +1,32 @@
-/** What `cluster recover` tells while it watches: one event a line with --json, a sentence or a bar for people. */
+/**
+ * Defines the events that `cluster recover` reports while it watches: one per line with --json, and otherwise a
+ * sentence or a progress bar.
+ */
 import { assertNever } from '../../base/assert.js';
 import type { RecoveringNode, RecoveryStage } from '../../recovery/recovery-state.js';
 import { aboutHost } from './start-command.js';
 import { describeResync } from './sentences.js';
 
 export type RecoveryEvent =
-  /** How far a node is that has not everything that it should. */
+  /** The progress of a node that is not fully in sync. */
   | ({ readonly event: 'progress'; readonly node: string; readonly percent: number } & Omit<
       RecoveringNode,
       'nodeId' | 'fraction'
     >)
-  /** Nobody starts it by itself: somebody has to, with this command, on its machine. */
+  /** Nothing starts the node automatically, so the operator must run this command on its machine. */
   | { readonly event: 'start-it-now'; readonly node: string; readonly command: string }
-  /** It was taken out for good, and may join again. */
+  /** The node had been permanently removed and may now join again. */
   | { readonly event: 're-admitted'; readonly node: string; readonly command: string }
-  /** It has everything, and leads what it should; after so long a time under watch. */
+  /** The node has all its data and is primary where it should be. `elapsedMs` is how long it was watched. */
   | { readonly event: 'back'; readonly node: string; readonly elapsedMs: number }
-  /** Too few of those who held the data of these groups can come back: somebody has to decide. */
+  /** Too few of the nodes that held these groups' data can return, so the operator must decide. */
   | { readonly event: 'lost'; readonly groups: readonly number[] }
-  /** No node answers. */
+  /** No node responds. */
   | { readonly event: 'unreachable' };
 
 export type ProgressEvent = Extract<RecoveryEvent, { event: 'progress' }>;
 
-/** Of these stages the percentage says something. */
+/** The stages in which the percentage is meaningful. */
 const MOVING: readonly RecoveryStage[] = ['refilling', 'learning', 'catching-up'];
 
 export function progressEvent({ nodeId, fraction, ...rest }: RecoveringNode): ProgressEvent {
@@ -56,7 +59,7 @@ export function describeEvent(event: RecoveryEvent): string {
   }
 }
 
-/** What stands behind the bar of a node, which has the percentage. */
+/** Returns the text after a node's progress bar, which itself shows the percentage. */
 export function describeProgress(event: ProgressEvent): string {
   const { stage, done, total, reason, bytes } = event;
   const source = bytes === undefined ? `entry ${done} of ${total}` : `a snapshot, ${describeResync(bytes)}`;

@@ -1,4 +1,7 @@
-/** The state of a cluster in sentences: `cluster status`, `cluster recover` and the page of each node say the same. Pure. */
+/**
+ * Describes the state of a cluster in sentences, shared by `cluster status`, `cluster recover` and each node's web
+ * dashboard. Pure.
+ */
 import { presentBytes, presentTime } from '../../base/amounts.js';
 import type { MapReport } from '../../cluster/map/map-report.js';
 import { removedHolders } from '../../cluster/redundancy.js';
@@ -9,7 +12,7 @@ import { stateOf } from './cluster-state.js';
 import { healthOf } from './health.js';
 import { successorsOf } from './node-places.js';
 
-/** "serving; 1 more node may fail" */
+/** Returns the summary, such as "serving; 1 more node may fail". */
 export function summary(report: ClusterReport): string {
   return `${healthOf(report)}: ${describeCluster(report)}`;
 }
@@ -27,7 +30,9 @@ function describeCluster(report: ClusterReport): string {
   return `${cluster}: serving; ${count}, ${more}`;
 }
 
-/** "n2 does not serve: this node cannot take part: ..."; nothing of what the summary says anyway. */
+/**
+ * Returns lines such as "n2 does not serve: this node cannot take part: ...", omitting what the summary already says.
+ */
 export function obstacles(report: ClusterReport): readonly string[] {
   const told = summary(report);
   return report.nodes
@@ -35,7 +40,7 @@ export function obstacles(report: ClusterReport): readonly string[] {
     .map(({ nodeId, notServing }) => `${nodeId} is not serving: ${notServing}`);
 }
 
-/** ", RS(3,2): serving; 2 more nodes may fail, or 1 whole zone" */
+/** Returns the ecc part of the summary, such as ", RS(3,2): serving; 2 more nodes may fail, or 1 whole zone". */
 function eccSentence(report: ClusterReport, map: MapReport): string {
   const { ecc } = report.nodes.find((node) => node.ecc !== undefined) ?? {};
   const { k, m } = map.groups.length > 0 ? map : (ecc ?? map);
@@ -43,8 +48,8 @@ function eccSentence(report: ClusterReport, map: MapReport): string {
 }
 
 /**
- * "n3 refills: 45%, 1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB a second, 12 s left"; one a node that does. And one a node that
- * cannot.
+ * Returns one line per resyncing node, such as "n3 refills: 45%, 1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB a
+ * second, 12 s left", and one per node that cannot resync.
  */
 export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   const paused = nodes.filter(({ ecc }) => (ecc?.refillPauseMs ?? 0) > 0);
@@ -63,18 +68,21 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   return [...refilling, ...cannot];
 }
 
-/** Why a node does not serve yet. */
+/** The reason given while a node is still loading its values. */
 export const READS_VALUES = 'the node is loading its values from disk';
 export const MORE_DISK = 'free disk space for its data directory, or disable persistence: dcache cluster persist off';
 
-/** "n2 needs 8.0 GiB for its values, and its disk has 1.2 GiB free"; undefined where there is room. */
+/**
+ * Returns a message such as "n2 needs 8.0 GiB for its values, and its disk has 1.2 GiB free", or undefined if there is
+ * enough space.
+ */
 export function lackOfDisk(nodeId: string, report: PersistenceReport | undefined): string | undefined {
   if (report === undefined || report.neededBytes <= report.freeBytes) return undefined;
   const [needed, free] = [presentBytes(report.neededBytes), presentBytes(report.freeBytes)];
   return `${nodeId} needs ${needed} for its values, and its disk has ${free} free`;
 }
 
-/** One for each node that lacks room, or cannot write. */
+/** Returns one message for each node that lacks disk space or cannot write. */
 export function diskProblems({ nodes }: ClusterReport): readonly string[] {
   return nodes.flatMap(({ nodeId, ecc }) => {
     const { failure = '', persist } = ecc?.persistence ?? {};
@@ -90,13 +98,19 @@ export const UNDONE =
   'last writes before that may have been rolled back';
 export const TAKE_NOTE = 'acknowledge the loss: dcache cluster recover --acknowledge-loss';
 
-/** Of groups that have gone back to their disks, until somebody has taken note; undefined: none has. */
+/**
+ * Describes the groups that were rolled back to their disks and are not yet acknowledged. Returns undefined if there
+ * are none.
+ */
 export function undoneSentence({ map }: ClusterReport): string | undefined {
   const count = map?.groups.filter(({ loss }) => loss === 'undone').length ?? 0;
   return count === 0 ? undefined : `${UNDONE}, in ${count} of ${map?.groups.length} groups`;
 }
 
-/** "2 places of n3 wait: no other node has room for them under its --max-memory"; one for each node that is gone, or would be if it stayed away. */
+/**
+ * Returns messages such as "2 places of n3 wait: no other node has room for them under its --max-memory", one for each
+ * node that was removed or would be if it stayed down.
+ */
 export function waitingPlaces(report: ClusterReport): readonly string[] {
   const down = report.nodes.filter(({ up }) => !up).map(({ nodeId }) => nodeId);
   return [...down, ...removedHolders(report)].flatMap((nodeId) => {
@@ -111,7 +125,7 @@ export function waitingPlaces(report: ClusterReport): readonly string[] {
   });
 }
 
-/** "1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB a second, 12 s left" */
+/** Formats resync progress, such as "1.2 GiB of 2.6 GiB (0.8 GiB of it kept), 120.0 MiB a second, 12 s left". */
 export function describeResync({
   doneBytes,
   totalBytes,
@@ -124,7 +138,7 @@ export function describeResync({
   return `${presentBytes(doneBytes)} of ${presentBytes(totalBytes)}${kept}, ${presentBytes(bytesPerSecond)}/s${left}`;
 }
 
-/** Nothing where no values are compressed. */
+/** Describes the savings from compression. Empty if no values are compressed. */
 export function savingSentence({ nodes }: ClusterReport): string {
   const raw = nodes.reduce((sum, node) => sum + node.packedRawBytes, 0);
   const stored = nodes.reduce((sum, node) => sum + node.packedStoredBytes, 0);
@@ -134,14 +148,14 @@ export function savingSentence({ nodes }: ClusterReport): string {
   return `compression: ${presentBytes(raw)} of values were stored as ${presentBytes(stored)}, ${share}`;
 }
 
-/** Nothing unless somebody keeps the cluster from writing newer forms. */
+/** Names the nodes that keep the cluster from writing newer formats. Empty if there are none. */
 export function versionSentence({ clusterVersion, heldBackBy }: ClusterReport): string {
   if (heldBackBy.length === 0) return '';
   const [who, runs] = [heldBackBy.join(', '), heldBackBy.length === 1 ? 'runs' : 'run'];
   return `cluster version ${clusterVersion}: it is raised when ${who} ${runs} a release that supports the next one`;
 }
 
-/** "memory limit: 512 MiB at n1, n2; none at n3". Empty if no node has one. */
+/** Describes the memory limits, such as "memory limit: 512 MiB at n1, n2; none at n3". Empty if no node has one. */
 export function memoryLimitSentence({ nodes }: ClusterReport): string {
   const running = nodes.filter(({ up }) => up);
   if (running.every(({ capBytes }) => capBytes === 0)) return '';

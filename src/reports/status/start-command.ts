@@ -1,18 +1,21 @@
-/** How nodes of a cluster are started, by what they have said themselves; of those that say nothing, as far as the cluster can tell. Pure. */
+/**
+ * Builds the commands that start a cluster's nodes from what they reported or, for nodes that report nothing, from what
+ * the cluster knows. Pure.
+ */
 import { basePortOf, nodeNumberOf } from '../../cluster/default-layout.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 
-/** What only the machine knows on which it is said. */
+/** The details that are known only on the machine where the command is shown. */
 export interface StartedHere {
-  /** How this program is called. */
+  /** How this program is invoked. */
   readonly program: string;
-  /** ` --data-dir FOLDER`, or nothing. */
+  /** Either ` --data-dir FOLDER` or an empty string. */
   readonly folderFlag: string;
 }
 
 const ANYWHERE: StartedHere = { program: 'dcache', folderFlag: '' };
 
-/** To start a node again, on its machine. */
+/** Returns the command that restarts a node on its machine. */
 export function startCommand(
   node: NodeReport,
   { nodes }: Pick<ClusterReport, 'nodes'>,
@@ -23,10 +26,10 @@ export function startCommand(
   return commandLine(node.nodeId, `${flagsOf(nodes)}${folderFlag}`, program);
 }
 
-/** Stands for the address of a machine that nobody knows here. */
+/** The placeholder for the address of a machine that is unknown here. */
 const HOST = 'HOST';
 
-/** To start a node that is to join: like one that is there already. */
+/** Returns the command that starts a joining node, modelled on an existing one. */
 export function joinCommand(
   nodeId: string,
   { nodes }: Pick<ClusterReport, 'nodes'>,
@@ -40,13 +43,16 @@ export function joinCommand(
   return isDefault ? commandLine(nodeId, flagsOf(nodes), program) : commandLine(nodeId, others, ANYWHERE.program);
 }
 
-/** To start another machine in the place of a node; undefined where nobody can say more than that. */
+/** Returns the command that replaces a node with another machine, or undefined if no specific command can be given. */
 export function replaceCommand(node: NodeReport): string | undefined {
   if (node.startCommand === '' || isOfDefaultLayout(node)) return undefined;
   return `${elsewhere(node)} --replace`;
 }
 
-/** Files and folders that have the name of the other node get the new one: `.dcache/ecc/n4`, `tls/n4.pem`, `tls/n4-key.pem`. */
+/**
+ * Adapts another node's command. Files and directories named after that node get the new name: `.dcache/ecc/n4`,
+ * `tls/n4.pem`, `tls/n4-key.pem`.
+ */
 function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeReport[]): string {
   return elsewhere(model)
     .replace(/ --id \S+/, () => ` --id ${nodeId}`)
@@ -54,7 +60,10 @@ function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeRepo
     .replace(new RegExp(`/${model.nodeId}(?=-key\\.|[^\\w-]|$)`, 'g'), () => `/${nodeId}`);
 }
 
-/** Its own addresses, which stand alone, are those of another machine; in the list of `--peers` each has a name before it. */
+/**
+ * Replaces a node's own addresses with the placeholder for another machine. They are separate words, whereas each
+ * address in `--peers` is preceded by a name.
+ */
 function elsewhere(node: NodeReport): string {
   if (isOfDefaultLayout(node)) return node.startCommand;
   const own = node.clientAddress.replace(/:\d+$/, '');
@@ -63,7 +72,7 @@ function elsewhere(node: NodeReport): string {
   return words.join(' ');
 }
 
-/** What is to be said of a command before it is typed; mostly nothing. */
+/** Returns a note that explains the placeholder if the command contains it, and usually an empty string. */
 export function aboutHost(command: string): string {
   return / '?HOST\b/.test(command) ? ', with its address for HOST' : '';
 }
@@ -76,7 +85,7 @@ function isOfDefaultLayout({ nodeId, clientAddress }: NodeReport): boolean {
   return basePortOf(nodeId, clientAddress) !== undefined;
 }
 
-/** What all are started with alike. */
+/** Returns the flags that are the same on all nodes. */
 function flagsOf(nodes: readonly NodeReport[]): string {
   const known = nodes.find(({ up }) => up) ?? nodes[0];
   const ecc = known?.ecc;
@@ -84,7 +93,7 @@ function flagsOf(nodes: readonly NodeReport[]): string {
   return `--mode ${known?.mode} --nodes ${defaultNodeCount(nodes)}${code}`;
 }
 
-/** Enough to find one that is there: the first ones may have been removed. */
+/** Returns a node count large enough to include an existing node, since the first ones may have been removed. */
 function defaultNodeCount(nodes: readonly NodeReport[]): number {
   const { ecc } = nodes.find(({ up }) => up) ?? nodes[0] ?? {};
   const places = nodes.map(({ nodeId }) => nodeNumberOf(nodeId) ?? 0);

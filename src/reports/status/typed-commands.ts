@@ -1,12 +1,12 @@
-/** Commands in what people are told, made whole: as a shell finds the program, and as it reaches this cluster. Pure. */
+/** Completes the commands in messages with the program's path and the flags that reach this cluster. Pure. */
 import { quoted } from '../../base/shell-words.js';
 import { basePortOf, defaultEndpoints } from '../../cluster/default-layout.js';
 import type { NodeReport } from '../cluster-report.js';
 
 export interface ConnectionArguments {
-  /** How a shell finds the program; quoted. */
+  /** The quoted name or path by which a shell finds the program. */
   readonly program: string;
-  /** Flags with which a command reaches the cluster, each with a blank before it: ` --tls-ca /tls/ca.crt`. */
+  /** The flags with which a command reaches the cluster, each with a leading space: ` --tls-ca /tls/ca.crt`. */
   readonly flags: string;
 }
 
@@ -16,7 +16,7 @@ const COMMANDS = [
   'user (?:list|remove|set)',
   'top|doctor',
 ].join('|');
-/** A path before the name is the word of somebody who knows better. */
+/** Matches a command. A path before the program's name was put there deliberately and takes precedence. */
 const COMMAND = new RegExp(`(?<=^|[\\s\`(])((?:'[^'\\n]*/|[^\\s\`'(]*/)?dcache'?) (${COMMANDS})\\b`, 'g');
 const MOST_ENDPOINTS = 3;
 
@@ -27,7 +27,7 @@ export function typedBy({ program, flags }: ConnectionArguments, text: string): 
   });
 }
 
-/** Nothing for a cluster that is found without. */
+/** Returns the flag that locates the cluster, or an empty string if the defaults reach it. */
 export function endpointsFlag(nodes: readonly Pick<NodeReport, 'nodeId' | 'up' | 'clientAddress'>[]): string {
   const addresses = nodes.filter(({ up }) => up).map(({ clientAddress }) => clientAddress);
   if (addresses.length === 0 || addresses.some((address) => defaultEndpoints().includes(address))) return '';

@@ -1,4 +1,7 @@
-/** What the words mean by which a cluster is shown. The page says it where they stand; `dcache top` has the same words. Pure. */
+/**
+ * Defines the terms used to display a cluster. The web dashboard explains them in place, and `dcache top` uses the same
+ * terms. Pure.
+ */
 
 export const WORDS = {
   node: 'A dcache process, named by its node id.',
@@ -56,7 +59,7 @@ export const WORDS = {
 
 export type Word = keyof typeof WORDS;
 
-/** Undefined for a word that says it all. */
+/** Returns a term's definition, or undefined if it needs none. */
 export function meaningOf(word: string): string | undefined {
   return Object.hasOwn(WORDS, word) ? WORDS[word as Word] : undefined;
 }

@@ -1,13 +1,14 @@
 /**
- * What a near cache and a node say to each other (docs/internals/replication.md, I30). One link carries both ways in order, and the rule builds on that:
- * each `read` and `renew` is answered or put off before the next, and whoever hears that a promise goes on has heard of all recalls before it.
+ * This module defines the messages between a near cache and a node (docs/internals/replication.md, I30). One link
+ * carries both directions in order, and the protocol relies on that: each `read` and `renew` is answered or deferred
+ * before the next, and a holder that receives a renewal has already received all earlier invalidations.
  */
 import type { InvalidatedKeys } from '../../store/watch/invalidations.js';
 
-/** The longest that a promise lasts, from when it was asked for. */
+/** The maximum duration of a promise, counted from when it was requested. */
 export const PROMISE_MS = 300;
 
-/** A key as the node knows it: keys that share a tag are held and recalled together. */
+/** A key as the node tracks it. Keys that share a tag are held and invalidated together. */
 export interface HeldKey {
   readonly partition: number;
   readonly tag: number;
@@ -15,39 +16,41 @@ export interface HeldKey {
 
 export type ToNode =
   | { readonly type: 'read'; readonly key: Uint8Array }
-  /** `forgotten`: what it has dropped to make room. `hits`: since it last told any node. */
+  /**
+   * `forgotten` lists the keys that the cache has evicted. `hits` counts the hits since its last report to any node.
+   */
   | { readonly type: 'renew'; readonly hits: number; readonly forgotten: readonly HeldKey[] }
-  /** Answers the oldest recall that has no answer. */
+  /** Acknowledges the oldest unacknowledged invalidation. */
   | { readonly type: 'released' }
-  /** It holds nothing any more, and takes nothing that is on its way. */
+  /** The cache holds nothing any more and ignores anything still in flight. */
   | { readonly type: 'goodbye' };
 
-/** All that is held of a partition is true for so long, unless it is recalled. */
+/** A promise that everything held from a partition stays valid for `forMs` unless it is invalidated. */
 export interface Term {
   readonly partition: number;
   readonly forMs: number;
 }
 
 export interface Promised extends HeldKey, Term {
-  /** What the value has left; 0: it lives for ever. */
+  /** The value's remaining TTL, or 0 if it never expires. */
   readonly ttlMs: number;
 }
 
 export interface Found {
-  /** Null: the key does not exist. */
+  /** The value, or null if the key does not exist. */
   readonly value: Uint8Array | null;
   readonly version: number;
 }
 
 export type ReadAnswer =
-  /** Without a promise it is not kept. */
+  /** The result of a read. It is not cached without a promise. */
   | ({ readonly type: 'found'; readonly promised: Promised | undefined } & Found)
-  /** The read has to go the usual way. */
+  /** The read must be sent as an ordinary request. */
   | { readonly type: 'declined' };
 
 export type ToHolder =
   | ReadAnswer
-  /** The key is changing: the answer comes `late`. Such reads of a link are numbered from 0. */
+  /** The key is changing, so the reply follows as `late`. The deferred reads of a link are numbered from 0. */
   | { readonly type: 'put-off' }
   | { readonly type: 'late'; readonly number: number; readonly answer: ReadAnswer }
   | { readonly type: 'renewed'; readonly terms: readonly Term[] }

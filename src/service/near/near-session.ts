@@ -1,6 +1,7 @@
 /**
- * One near cache as a node knows it, for as long as its link stands and what it was promised lasts (docs/internals/replication.md, I30). A key is
- * read at once or not at all, so that the answer, its promise and later recalls leave in the order in which they were decided.
+ * This module is a node's state for one near cache, which lasts as long as its link is open or its promises are valid
+ * (docs/internals/replication.md, I30). A key is read synchronously or not at all, so that the reply, its promise and
+ * later invalidations leave in the order in which they were decided.
  */
 import type { Holdable, Holder, NearHolds } from '../../actors/ecc/partition/near-holds.js';
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
@@ -18,44 +19,47 @@ import {
 } from './messages.js';
 
 export interface NearSessionDeps {
-  /** Undefined: not at once, or not for him. */
+  /** Reads a key on the fast path. Returns undefined if that is not possible, or the client may not read the key. */
   readonly read: (key: Uint8Array) => Found | undefined;
   readonly holdable: (key: Uint8Array) => Holdable | undefined;
-  /** As the data plane's. */
+  /** The data plane's method of the same name. */
   readonly whenSettled: (key: Uint8Array, then: () => void) => boolean;
   readonly send: (message: ToHolder) => void;
   readonly scheduler: Scheduler;
   readonly metrics: Metrics;
 }
 
-/** Who has kept a writer waiting to the end is promised nothing for so long; twice as long if he does it again soon. */
+/**
+ * How long a holder gets no promises after it has kept a writer waiting until its promise expired. The ban doubles if
+ * this soon happens again.
+ */
 const FIRST_BAN_MS = 10_000;
 const LONGEST_BAN_MS = 320_000;
 
-/** Reads of one holder that wait for a change of their key. */
+/** The maximum number of one holder's reads that wait for a change to their key. */
 const MOST_PUT_OFF = 1_024;
 
 interface Sent {
   readonly atMs: number;
-  /** Undefined: nobody has had to wait for it. */
+  /** Undefined if nothing has had to wait for it. */
   readonly recall: Invalidation | undefined;
-  /** Then the wait is over without an answer. */
+  /** The time at which the wait ends even without an acknowledgement. */
   readonly untilMs: number;
 }
 
 export class NearSession implements Holder {
   private readonly deps: NearSessionDeps;
   private readonly counters: Readonly<Record<'hits' | 'recalls' | 'seconds', Counter>>;
-  /** In which he has been promised something. */
+  /** The partitions in which the holder has been given a promise. */
   private readonly partitions = new Map<number, NearHolds>();
-  /** Recalls without an answer, by their numbers from `answered` on. */
+  /** The unacknowledged invalidations, numbered from `answered` on. */
   private readonly sent = new Map<number, Sent>();
   private answered = 0;
-  /** How many reads have been put off, and how many of them still wait. */
+  /** The number of reads deferred so far, and how many of them are still waiting. */
   private readonly putOff = { count: 0, waiting: 0 };
-  /** He hears nothing any more. */
+  /** Whether the holder can no longer receive messages. */
   private isGone = false;
-  /** One for all waits: nearly all are over long before it. */
+  /** One timer for all waits, since nearly all of them finish long before it fires. */
   private timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
   private ban = { untilMs: -Infinity, forMs: 0 };
 
@@ -86,7 +90,9 @@ export class NearSession implements Holder {
     }
   }
 
-  /** He may not have noticed. Twice a promise is more than any drift makes of it. */
+  /**
+   * Handles a closed link, which the holder may not have noticed. Twice the promise duration covers any clock drift.
+   */
   onClosed(): void {
     this.isGone = true;
     this.deps.scheduler.after(2 * PROMISE_MS, () => this.forgetAll());
@@ -108,7 +114,7 @@ export class NearSession implements Holder {
     this.timer = { atMs, cancel: this.deps.scheduler.after(Math.ceil(atMs - nowMs), () => this.endOverdue()) };
   }
 
-  /** A timer may come a little early. */
+  /** The timer may fire slightly early. */
   private endOverdue(): void {
     const nowMs = this.deps.scheduler.nowMs();
     let nextMs = Infinity;
@@ -132,7 +138,10 @@ export class NearSession implements Holder {
     this.deps.send(answer.type === 'declined' && this.maybePutOff(key) ? { type: 'put-off' } : answer);
   }
 
-  /** Who has just let go of a hot key asks for it again before its change is committed. */
+  /**
+   * Defers the read if the key is changing. A cache that has just dropped a hot key requests it again before the change
+   * is committed.
+   */
   private maybePutOff(borrowed: Uint8Array): boolean {
     const { putOff, deps } = this;
     const [key, number] = [new Uint8Array(borrowed), putOff.count];
@@ -182,7 +191,10 @@ export class NearSession implements Holder {
     this.finish(oldest, nowMs);
   }
 
-  /** Not while he owes an answer for long: else whoever renews and never answers would hold up writer after writer. */
+  /**
+   * Whether the holder may get promises. It may not while an acknowledgement is long overdue; otherwise a holder that
+   * renews but never acknowledges would stall one writer after another.
+   */
   private get isTrusted(): boolean {
     const nowMs = this.deps.scheduler.nowMs();
     return nowMs > this.ban.untilMs && nowMs - (this.sent.get(this.answered)?.atMs ?? nowMs) <= PROMISE_MS;

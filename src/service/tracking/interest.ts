@@ -1,7 +1,8 @@
 /**
- * What one node wants to hear of, for its clients that cache what they read, as the node knows it that leads the keys. A key is told of once,
- * a prefix for as long as it is wanted. In ecc mode answers wait until that node has told its clients, as they wait for near caches
- * (docs/internals/replication.md, I30); but these clients have no lease, so a node that hangs is only given up on.
+ * This module is the primary's record of the keys and prefixes that one node tracks for its clients' client-side
+ * caches. A key is reported once, and a prefix for as long as it is tracked. In ecc mode, replies wait until that node
+ * has notified its clients, as they wait for near caches (docs/internals/replication.md, I30). These clients have no
+ * lease, however, so the wait for a hung node simply times out.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { copyBytes, toLatin1 } from '../../base/bytes.js';
@@ -10,18 +11,21 @@ import type { KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
 import { Invalidation } from '../../store/watch/invalidations.js';
 
 export interface InterestChange {
-  /** `prefixes`: of names in any database, in place of those before. */
+  /** The kind of change. `prefixes` replaces the earlier prefixes, which apply to names in any database. */
   readonly type: 'track' | 'untrack' | 'prefixes';
   readonly names: readonly Uint8Array[];
 }
 
-/** Resolves when the clients are told, or never will be. @param keys none: any may have changed */
+/**
+ * Resolves when the clients have been notified, or never will be.
+ * @param keys The changed keys. An empty list means that any key may have changed.
+ */
 export type Invalidate = (keys: readonly Uint8Array[]) => Promise<unknown>;
 
 const PATIENCE_MS = 330;
 
 interface Batch {
-  /** Undefined: all. */
+  /** Undefined means all keys. */
   keys: Uint8Array[] | undefined;
   readonly recall: Invalidation;
 }
@@ -30,13 +34,13 @@ export class Interest {
   private readonly watch: KeyWatch;
   private readonly scheduler: Scheduler;
   private readonly invalidate: Invalidate;
-  /** What ends the watch of each key, by its text. */
+  /** The function that cancels the watch of each key, by key text. */
   private readonly keys = new Map<string, () => void>();
   private prefixes: readonly Uint8Array[] = [];
   private unwatchAll: (() => void) | undefined;
-  /** Of the step that is under way. */
+  /** The batch of the current step. */
   private batch: Batch | undefined;
-  /** Batches that were not answered in time, and still are not: nobody waits while there are any. */
+  /** The number of batches that are overdue and still unacknowledged. Replies do not wait while there are any. */
   private overdue = 0;
 
   constructor(watch: KeyWatch, scheduler: Scheduler, invalidate: Invalidate) {
@@ -45,7 +49,7 @@ export class Interest {
     this.invalidate = invalidate;
   }
 
-  /** Names are borrowed. */
+  /** Applies a change, whose names are borrowed. */
   change({ type, names }: InterestChange): void {
     if (type === 'prefixes') {
       this.prefixes = names.map(copyBytes);
@@ -82,7 +86,7 @@ export class Interest {
     return this.prefixes.some((prefix) => prefix.every((byte, i) => name[i] === byte));
   }
 
-  /** @param key undefined: all */
+  /** @param key Undefined means all keys. */
   private forget(key: Uint8Array | undefined): void {
     for (const text of key === undefined ? this.keys.keys() : [toLatin1(key)]) {
       this.keys.get(text)?.();

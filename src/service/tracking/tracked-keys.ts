@@ -1,9 +1,11 @@
 /**
- * Which clients of this node cache which keys, and where this node has said that it wants to hear of them (interest.ts): at the nodes that
- * lead them. A follower of raft mode applies every entry too, but hears late that it may.
+ * This module tracks which of this node's clients cache which keys, and registers this node's interest in them
+ * (interest.ts) with their primaries. A follower in raft mode also applies every entry, but learns of each commit too
+ * late for this purpose.
  *
- * Invariant: of a key that a client has read, the node that leads it has known before the read, or the client is told to drop it. Whenever
- * something may have been missed, since a link has broken or other nodes lead, all clients drop everything.
+ * Invariant: for every key that a client has read, either its primary knew of the interest before the read, or the
+ * client is told to drop the key. Whenever an invalidation may have been missed, because a link broke or primaries
+ * changed, all clients drop everything.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
@@ -12,17 +14,20 @@ import { nameOf } from '../../store/databases.js';
 import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import type { InterestChange } from './interest.js';
 
-/** Keys are as the store has them, in Latin-1. */
+/** A client with a client-side cache. Keys are in their stored form, as Latin-1 strings. */
 export interface Tracker {
-  /** Of names, of which it hears whether it has read them or not. */
+  /** The name prefixes for which the client is notified, whether or not it has read the keys. */
   readonly prefixes: readonly string[];
-  /** @param keys undefined: all */
+  /** @param keys The invalidated keys, or undefined for all keys. */
   onInvalid(keys: readonly string[] | undefined): void;
 }
 
 export interface TrackedKeysDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
-  /** Resolves with whether that node goes by it. What is told to one node arrives in order. */
+  /**
+   * Sends a change to a node, and resolves with whether the node has applied it. Changes sent to one node arrive in
+   * order.
+   */
   readonly tell: (address: string, change: InterestChange) => Promise<boolean>;
   readonly scheduler: Scheduler;
 }
@@ -30,22 +35,22 @@ export interface TrackedKeysDeps {
 interface Tracked {
   readonly address: string;
   readonly trackers: Set<Tracker>;
-  /** Undefined once that node has answered. */
+  /** Undefined once the key's primary has acknowledged the tracking request. */
   known: Promise<void> | undefined;
 }
 
-/** Before prefixes are told again that a node has not taken. */
+/** The backoff before prefixes are resent to a node that has not accepted them. */
 const PAUSE_MS = 500;
 
 export class TrackedKeys {
   private readonly deps: TrackedKeysDeps;
-  /** With the keys of each. */
+  /** The trackers, each with its keys. */
   private readonly trackers = new Map<Tracker, Set<string>>();
-  /** Those that have prefixes. */
+  /** The trackers that have prefixes. */
   private readonly broad = new Set<Tracker>();
-  /** The oldest first. */
+  /** The tracked keys, oldest first. */
   private readonly keys = new Map<string, Tracked>();
-  /** Nodes that have been told of prefixes. */
+  /** The nodes that have been sent the prefixes. */
   private told: readonly string[] = [];
   private knownTopology: Topology | undefined;
   private isRepeatDue = false;
@@ -58,7 +63,7 @@ export class TrackedKeys {
     });
   }
 
-  /** Also when its prefixes have changed. Resolves when it hears of them. */
+  /** Adds a tracker, or updates it after its prefixes have changed. Resolves once it receives their invalidations. */
   async add(tracker: Tracker): Promise<void> {
     if (!this.trackers.has(tracker)) this.trackers.set(tracker, new Set());
     if (tracker.prefixes.length === 0) return;
@@ -74,7 +79,7 @@ export class TrackedKeys {
     if (this.broad.delete(tracker)) void this.publishPrefixes();
   }
 
-  /** Returns what the read has to wait for, if anything. It never rejects. */
+  /** Tracks a key. Returns a promise that the read must await, if there is one. The promise never rejects. */
   track(tracker: Tracker, key: string): Promise<void> | undefined {
     const tracked = this.keys.get(key) ?? this.begin(key);
     tracked.trackers.add(tracker);
@@ -82,7 +87,7 @@ export class TrackedKeys {
     return tracked.known;
   }
 
-  /** As an Interest tells it. */
+  /** Handles the changes that an Interest reports. */
   onChanged(changed: readonly Uint8Array[]): void {
     if (changed.length === 0) return this.dropAll();
     const keys = changed.map(toLatin1);
@@ -93,7 +98,7 @@ export class TrackedKeys {
     }
   }
 
-  /** That node has forgotten what it was told. */
+  /** Handles a broken link, after which that node has forgotten this node's interests. */
   onLinkLost(address: string): void {
     if (this.leaders.includes(address)) this.restartFromScratch();
   }
@@ -120,7 +125,10 @@ export class TrackedKeys {
     return tracked;
   }
 
-  /** Many at a time: to find the first key of a map takes as long as many were deleted before it. */
+  /**
+   * Drops many keys at a time, because finding the first key of a Map takes time proportional to the number of keys
+   * deleted before it.
+   */
   private dropOldest(): void {
     const oldest: string[] = [];
     for (const key of this.keys.keys()) if (oldest.push(key) >= LIMITS.maxTrackedKeys / 100) break;
@@ -131,7 +139,7 @@ export class TrackedKeys {
     for (const [tracker, keys] of this.take(changed)) tracker.onInvalid(keys);
   }
 
-  /** As `take`, of keys that their leaders still watch. */
+  /** Works like `take`, for keys that their primaries still watch. */
   private untrack(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
     const byAddress = new Map<string, Uint8Array[]>();
     for (const key of keys) addTo(byAddress, this.keys.get(key)?.address ?? '', fromLatin1(key));
@@ -139,7 +147,7 @@ export class TrackedKeys {
     return this.take(keys);
   }
 
-  /** Out of the table. Returns who had which. */
+  /** Removes the keys from the table, and returns the removed keys of each tracker. */
   private take(keys: readonly string[]): ReadonlyMap<Tracker, string[]> {
     const had = new Map<Tracker, string[]>();
     for (const key of keys) {
@@ -162,7 +170,10 @@ export class TrackedKeys {
     if (this.broad.size > 0) void this.repeatPrefixes();
   }
 
-  /** What they have read until all leaders know again, nobody may have watched. */
+  /**
+   * Resends the prefixes and then invalidates everything, because keys read before all primaries had the prefixes again
+   * may not have been watched.
+   */
   private async repeatPrefixes(): Promise<void> {
     await this.publishPrefixes();
     for (const tracker of this.broad) tracker.onInvalid(undefined);

@@ -1,52 +1,64 @@
 /**
- * The lines in which the clients of all nodes wait for the keys that this node leads (docs/internals/replication.md, I24). A line hands out turns, not
- * elements: whose turn it is tries to take something, by a request as any other. So nothing that goes wrong here loses an element or gives
- * it twice.
+ * This module holds the queues in which the blocked clients of all nodes wait for the keys for which this node is
+ * primary (docs/internals/replication.md, I24). A queue hands out wake-ups, not elements: the woken client tries to pop
+ * with an ordinary request. No failure here can therefore lose an element or deliver it twice.
  *
- * Invariant: a line is due, or somebody has his turn, or one has found nothing in a turn that began after the last change of the key and
- * after the last one has joined.
+ * Invariant: a queue is due for a wake-up, or a client is awake, or a client has found nothing in a wake-up that began
+ * after the last change to the key and after the last client joined.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { toLatin1 } from '../../base/bytes.js';
 import type { KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
 
-/** A place in a line, as the node of a client asks for it. */
+/** A position in a wait queue, as the client's node requests it. */
 export interface Ticket {
-  /** Unlike all others of that node. */
+  /** An id that is unique among that node's tickets. */
   readonly id: number;
   readonly key: Uint8Array;
-  /** Those of a kind find nothing where one of them did not. Empty: he only reads, and has a line of his own. */
+  /**
+   * The kind of waiter. If one waiter finds nothing, neither would the others of its kind. It is empty for a waiter
+   * that only reads, which has its own queue.
+   */
   readonly kind: string;
-  /** When the wait began, in ms since 1970 by the clock of that node. */
+  /** When the wait began, in ms since 1970 on that node's clock. */
   readonly sinceMs: number;
-  /** He has stood in line elsewhere, or over a link that broke: others who have waited longer may be on their way. */
+  /**
+   * Whether the client has already queued at another node or over a link that broke. Others that have waited longer may
+   * then be about to arrive.
+   */
   readonly isBack: boolean;
 }
 
-/** The lines of a node as one node reaches them, over one link: what it says arrives in order. */
+/** A node's wait queues as one node reaches them over one link. Calls arrive in order. */
 export interface WaitQueueOwner {
-  /** Joins the line, or says that the last turn has brought nothing. True: it is his turn. False: he has no place any more. */
+  /**
+   * Joins the queue, or reports that the last wake-up found nothing. Resolves with true when the client is woken, or
+   * false if it is no longer in the queue.
+   */
   untilTurn(ticket: Ticket): Promise<boolean>;
   leave(id: number): void;
 }
 
-/** A node that takes longer over a turn hangs, perhaps: its clients are passed over until it says something. */
+/**
+ * The timeout for a wake-up. A node that takes longer may be hung, and its clients are skipped until it sends
+ * something.
+ */
 const TURN_MS = 1_000;
-/** In which all nodes hear of a take-over. */
+/** The time within which all nodes learn of a failover. */
 const GATHERING_MS = 100;
 
 interface QueueEntry {
   readonly line: Line;
   readonly sinceMs: number;
   readonly from: { isLate: boolean };
-  /** Undefined from when he is given a turn until he says what has come of it. */
+  /** The callback that wakes the client. It is undefined from a wake-up until the client reports the result. */
   call: ((isTurn: boolean) => void) | undefined;
 }
 
 export class WaitQueues {
   private readonly watch: KeyWatch;
   private readonly scheduler: Scheduler;
-  /** Those that several may stand in, by kind and key. None is empty. */
+  /** The queues that several clients may share, by kind and key. None is empty. */
   private readonly shared = new Map<string, Line>();
 
   constructor(watch: KeyWatch, scheduler: Scheduler) {
@@ -54,7 +66,7 @@ export class WaitQueues {
     this.scheduler = scheduler;
   }
 
-  /** For a link of another node, or for this one. With `close` all leave who have come that way. */
+  /** Opens the queues for another node's link, or for this node. `close` removes all waiters that joined through it. */
   open(): WaitQueueOwner & { close(): void } {
     const places = new Map<number, QueueEntry>();
     const from = { isLate: false };
@@ -100,11 +112,14 @@ class Line implements KeyWatcher {
   private readonly scheduler: Scheduler;
   private readonly takes: boolean;
   private readonly onEmpty: () => void;
-  /** Who has waited longest comes first. */
+  /** The waiters, longest-waiting first. */
   private readonly places: QueueEntry[] = [];
-  /** There may be something that nobody has looked for. */
+  /** Whether the key may hold elements that no waiter has tried to take. */
   private isDue = false;
-  /** What the line waits for before it gives the next turn: the end of a turn, or, without a place, those who are on their way. */
+  /**
+   * What the queue waits for before the next wake-up: the woken client's attempt or, if `place` is undefined, clients
+   * that are still rejoining.
+   */
   private hold: { readonly place: QueueEntry | undefined; readonly cancel: () => void } | undefined;
 
   constructor(scheduler: Scheduler, takes: boolean, onEmpty: () => void) {
@@ -126,7 +141,7 @@ class Line implements KeyWatcher {
     const { places } = this;
     if (isBack && this.takes && places.length === 0) this.holdFor(undefined, GATHERING_MS);
     places.splice(places.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
-    // What has come since he looked has rung for nobody.
+    // A change since the client's own attempt has woken no waiter.
     this.onChanged();
   }
 
@@ -162,7 +177,7 @@ class Line implements KeyWatcher {
     this.hold = { place, cancel };
   }
 
-  /** Nobody has said that there is nothing. */
+  /** Wakes the next waiter, since no waiter has reported that the key is empty. */
   private passOn(): void {
     this.endHold();
     this.onChanged();

@@ -1,34 +1,42 @@
 /**
- * The clients of this node that wait until a key has something for them. Each stands in a line at the node that leads the key (wait-queues.ts),
- * and tries when it is his turn. When another node leads it, or the link breaks, he joins the line anew with the time that he began at.
- * Nothing is asked while nothing happens.
+ * This module manages this node's clients that are blocked on keys. Each waits in a queue at the key's primary
+ * (wait-queues.ts), and tries to pop when it is woken. If the primary changes or the link breaks, it rejoins the queue
+ * with its original start time. There is no polling.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
 import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
 import type { WaitQueueOwner, Ticket } from './wait-queues.js';
 
-/** `unsure`: the key could not be asked, and nothing is taken. */
+/** The result of an attempt. `unsure` means that the key could not be queried and nothing was popped. */
 export type Finding<Result> = { readonly result: Result } | 'nothing' | 'unsure';
 
 export interface WaitRequest<Result> extends Pick<Ticket, 'kind' | 'sinceMs'> {
   readonly keys: readonly Uint8Array[];
-  /** Never rejects. Is not called again before it has resolved, nor after a result. */
+  /** Tries to pop from a key. It never rejects, and is not called again before it has resolved or after a result. */
   readonly take: (key: Uint8Array) => Promise<Finding<Result>>;
 }
 
 export interface WaitsDeps {
   readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
-  /** The same for as long as the link to that client address stands; undefined while there is none. */
+  /**
+   * Returns the wait queues at that client address, or undefined while there is no link. The object is the same for as
+   * long as the link is open.
+   */
   readonly keeperAt: (address: string) => WaitQueueOwner | undefined;
   readonly scheduler: Scheduler;
 }
 
-/** Before what could not be reached is tried again. */
+/** The backoff before an unreachable node is retried. */
 const PAUSE_MS = 100;
-/** After so many pauses without a line he tries out of turn: requests take other links, which may stand. */
+/**
+ * After this many backoffs without a queue, the client tries to pop without a wake-up. Requests use other links, which
+ * may be working.
+ */
 const PAUSES_WITHOUT_LINE = 30;
 
-/** One wait for one of its keys at one node. Whatever resumes after it is over does nothing. */
+/**
+ * The state of one wait for one of its keys at one node. Any continuation that resumes after it is over does nothing.
+ */
 interface Stand {
   readonly wait: Wait<unknown>;
   readonly ticket: Ticket;
@@ -40,7 +48,7 @@ interface Stand {
 export class Waits {
   private readonly deps: WaitsDeps;
   private readonly stands = new Map<Wait<unknown>, readonly Stand[]>();
-  /** Undefined when it has changed: it takes long to make. */
+  /** The cached topology, which is slow to build. Undefined after a change. */
   private topology: Topology | undefined;
   private lastId = 0;
 
@@ -98,7 +106,10 @@ export class Waits {
     }
   }
 
-  /** He keeps it until he knows: the line would rest on his word that there is nothing. */
+  /**
+   * Retries until the result is certain. The client keeps its wake-up meanwhile, because the queue would go idle on its
+   * report that there is nothing.
+   */
   private async tryAfterWake(stand: Stand): Promise<void> {
     while (!stand.isOver && !(await stand.wait.tryWith(stand.ticket.key))) await this.pause(stand);
   }
@@ -115,11 +126,11 @@ function leave(stand: Stand): void {
 
 export interface Wait<Result> {
   readonly outcome: Promise<Result>;
-  /** It has been stopped: nothing more should be taken. */
+  /** Whether the wait has been stopped, so that nothing more should be popped. */
   readonly isEnding: boolean;
-  /** Ends it with that result, unless what is being taken at this moment brings another one. */
+  /** Ends the wait with that result, unless a pop in progress produces another one. */
   stop(result: Result): void;
-  /** False if nobody knows whether the key has something. */
+  /** Tries to pop from the key. Resolves with false if it is unknown whether the key has anything. */
   tryWith(key: Uint8Array): Promise<boolean>;
 }
 
@@ -144,7 +155,7 @@ class OneWait<Result> implements Wait<Result> {
     return this.ending !== undefined;
   }
 
-  /** One key at a time: he takes from one only. */
+  /** Tries one key at a time, so that the client pops from only one. */
   async tryWith(key: Uint8Array): Promise<boolean> {
     while (this.taking !== undefined) await this.taking;
     if (this.isOver) return true;

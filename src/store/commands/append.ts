@@ -1,4 +1,4 @@
-/** Changes of a part of a value: `append` behind its end, `overwrite` from a place on. */
+/** This module implements partial updates of a value: `append` writes after its end, and `overwrite` from an offset. */
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { checkKey, checkValueBytes, checkWhole, rejected, type Rejection } from '../requests.js';
@@ -61,7 +61,7 @@ export const overwrite = {
   },
 } satisfies ValueWriteCommand<'overwrite'>;
 
-/** `before` with `patch` in it, from `offset` on; its own bytes. */
+/** Returns a new array with `patch` written over `before` at `offset`. */
 export function overwritten(before: Uint8Array, offset: number, patch: Uint8Array): Uint8Array {
   const value = new Uint8Array(Math.max(before.length, offset + patch.length));
   value.set(before);
@@ -69,7 +69,7 @@ export function overwritten(before: Uint8Array, offset: number, patch: Uint8Arra
   return value;
 }
 
-/** Why a write that makes a value of `valueBytes` is refused; undefined if it is not. */
+/** Returns the refusal for a write that produces a value of `valueBytes`, or undefined if that size is allowed. */
 export function lengthRefusal(valueBytes: number): Rejection | undefined {
   if (valueBytes <= LIMITS.maxValueBytes) return undefined;
   return rejected(

@@ -1,4 +1,4 @@
-/** Changes of a hash: HSET and its like. */
+/** This module implements changes to a hash, such as HSET. */
 import { fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -11,9 +11,11 @@ import type { KeyWriteCommand } from './command.js';
 import { added, incremented } from './increment.js';
 
 const KIND = 19;
-/** Of a sum, at most. */
+/** The maximum length of a sum. */
 const SUM_BYTES = 330;
-/** What an edit removes may be a page: a bucket may be joined for each. */
+/**
+ * The bytes assumed for each field that an edit removes. The field may be a page, and each removal may merge a bucket.
+ */
 const REMOVED_BYTES = 512;
 
 export const changeHash = {
@@ -61,7 +63,10 @@ export const changeHash = {
   },
 } satisfies KeyWriteCommand<'change-hash'>;
 
-/** What the fields that a change is about take, each at most; of those that go, what a bucket takes. */
+/**
+ * Returns the maximum size of each field that a change affects. A field that an edit removes counts as the size of a
+ * bucket.
+ */
 export function changedBytes(change: HashChange): readonly number[] {
   switch (change.type) {
     case 'set':
@@ -78,7 +83,7 @@ export function changedBytes(change: HashChange): readonly number[] {
   }
 }
 
-/** Those that a change is about. */
+/** Returns the names of the fields that a change affects. */
 export function namesOf(change: HashChange): readonly Uint8Array[] {
   if (change.type === 'set') return change.fields.map(({ name }) => name);
   if (change.type === 'edit') return [...change.fields.map(({ name }) => name), ...change.names];
@@ -91,7 +96,7 @@ interface Changed {
   readonly value: Uint8Array | null;
 }
 
-/** What a change needs of a collection. */
+/** The operations that a change needs from a collection. */
 export type ChangedFields = Pick<HashDraft, 'fieldCount' | 'get' | 'set' | 'delete'>;
 
 export function applyChange(draft: ChangedFields, change: HashChange): Changed | Rejection {

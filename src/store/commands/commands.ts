@@ -1,4 +1,7 @@
-/** All commands, and what is asked of any of them. Those that may be part of a transaction are listed in key-commands.ts. */
+/**
+ * This module lists all commands and dispatches the operations that they share. key-commands.ts lists those that may be
+ * part of a transaction.
+ */
 import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import type { KeyWrite, KvRequest, WriteReply, WriteRequest } from '../requests.js';
@@ -28,19 +31,19 @@ const COMMANDS: { readonly [Type in KvRequest['type']]: Command<RequestOf<Type>>
 const WRITE_OF_KIND = byKind<WriteRequest>(Object.values(WRITES));
 
 /**
- * Throws INVALID_ARGUMENT, KEY_TOO_LARGE or VALUE_TOO_LARGE, naming the field and the limit. To be called once, where a request enters a
- * node or leaves a client; it is trusted behind that.
+ * Validates a request. Throws INVALID_ARGUMENT, KEY_TOO_LARGE or VALUE_TOO_LARGE, naming the field and the limit. Call
+ * it once, where a request enters a node or leaves a client; the request is trusted afterwards.
  */
 export function checkRequest(request: KvRequest): void {
   commandOf(request).check(request);
 }
 
-/** Whether a cluster must not be asked for it before it has version 2 (service/old-request-emulation.ts). */
+/** Returns whether the request must not be sent before the cluster has version 2 (service/old-request-emulation.ts). */
 export function isOfVersion2(request: KvRequest): boolean {
   return commandOf(request).isOfVersion2(request);
 }
 
-/** Throws a DcacheError if there is no memory for it, or the key is too long for the store. */
+/** Executes a write. Throws a DcacheError if there is no memory for it, or the key is too long for the store. */
 export function decideWrite(keys: Keyspace, write: KeyWrite): WriteReply {
   // Most writes are sets: by name they need no look-up.
   if (write.type === 'set') return set.decide(keys, write);
@@ -53,7 +56,7 @@ export function encodeWrite(writer: ByteWriter, write: WriteRequest): void {
   command.encode(writer, write);
 }
 
-/** Throws MalformedBytes. Keys and values are views of what is read. */
+/** Decodes a write, whose keys and values are views of the input. Throws MalformedBytes on invalid input. */
 export function decodeWrite(reader: ByteReader): WriteRequest {
   const kind = reader.uint8();
   const command = WRITE_OF_KIND.get(kind);

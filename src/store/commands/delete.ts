@@ -2,7 +2,7 @@ import { checkKey } from '../requests.js';
 import type { ValueWriteCommand } from './command.js';
 import { checkCondition, conditionHolds, decodeCondition, encodeCondition } from './write-options.js';
 
-/** `take`: the value is answered. */
+/** The log kinds. `take` is a delete that returns the value. */
 const KIND = { delete: 2, take: 10 } as const;
 
 export const deletion = {

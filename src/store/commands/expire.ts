@@ -5,9 +5,9 @@ import { checkLifetime, decodeLifetime, encodeLifetime, expiryOf, mayEndAt, stor
 
 type Expire = RequestOf<'expire'>;
 
-/** `expireIf`: what release 0.1.0 cannot read. */
+/** The log kinds. `expireIf` is the encoding that release 0.1.0 cannot read. */
 const KIND = { expire: 3, expireIf: 11 } as const;
-/** Of a value that is larger only the head is written again. */
+/** The maximum number of bytes that a TTL change rewrites. For a larger value, only the head is rewritten. */
 const MOVED_BYTES = 32 * 1024;
 
 const isOfVersion2 = ({ lifetime, conditions, returnValue }: Expire): boolean =>
@@ -23,7 +23,7 @@ export const expire = {
   isOfVersion2,
   writtenBytes: (_, before) => Math.min(before, MOVED_BYTES),
   answeredBytes: ({ returnValue }, before) => (returnValue === true ? before : 0),
-  /** A change of the lifetime alone keeps the version: the value has not changed. */
+  /** A change to the TTL alone keeps the version, because the value has not changed. */
   decide(keys, { key, lifetime, conditions, returnValue }) {
     const { segments, timeMs } = keys;
     const before = returnValue === true ? keys.findString(key) : keys.find(key);

@@ -1,4 +1,7 @@
-/** Reads of one key: `get` its value or a part of it, `inspect` what is known about it. In the log they are parts of transactions. */
+/**
+ * This module implements reads of one key: `get` returns its value or a part of it, and `inspect` its metadata. They
+ * appear in the log only as parts of transactions.
+ */
 import { LIMITS } from '../../base/limits.js';
 import {
   type ByteRange,
@@ -18,7 +21,7 @@ import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
 
 const KIND = { get: 15, inspect: 16, 'get-hash': 20 } as const;
-/** Of a value, both ways. */
+/** The largest offset into a value, from either end. */
 const MOST_PLACES = Number.MAX_SAFE_INTEGER;
 const NOT_FOUND: ReadReply = {
   type: 'inspect',
@@ -145,7 +148,7 @@ function answerAbout(stored: StoredHash, question: Exclude<FieldQuery, { type: '
   return rejected('VALUE_TOO_LARGE', `the fields exceed ${LIMITS.maxValueBytes} bytes: request fewer at a time`);
 }
 
-/** Where a part of a value of `valueBytes` begins and ends, the end excluded. */
+/** Returns the start and the exclusive end of a range within a value of `valueBytes`. */
 export function partOf(valueBytes: number, { first, last }: ByteRange): readonly [from: number, end: number] {
   const placeOf = (index: number): number => (index < 0 ? Math.max(0, valueBytes + index) : index);
   const [from, to] = [placeOf(first), placeOf(last)];

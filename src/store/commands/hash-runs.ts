@@ -1,6 +1,7 @@
 /**
- * Changes of hashes within a transaction. Those of one hash that follow each other are written once. What all of them write is known before anything is done,
- * since a bucket may be written again and again, and all of it is one entry of a log.
+ * This module executes hash changes within a transaction. Consecutive changes to one hash are written once. The total
+ * size of all writes is computed before anything is done, because a bucket may be rewritten many times and everything
+ * goes into one log entry.
  */
 import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { BucketMissing, type HashDraft, stepsFor } from '../hashes/hash-draft.js';
@@ -14,7 +15,7 @@ import type { Keyspace } from './command.js';
 
 type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
 
-/** Requests in their order; changes of one hash that follow each other together. */
+/** Yields the requests in order, grouping consecutive changes to one hash. */
 function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | readonly [ChangeHash, ...ChangeHash[]]> {
   let run: [ChangeHash, ...ChangeHash[]] | undefined;
   for (const request of requests) {
@@ -38,7 +39,7 @@ const isRun = (
   part: KeyRequest | readonly [ChangeHash, ...ChangeHash[]],
 ): part is readonly [ChangeHash, ...ChangeHash[]] => Array.isArray(part);
 
-/** Carries out what is known to be bounded. */
+/** Executes requests whose cost is known to be within the limits. */
 export function executeAll(keys: Keyspace, requests: readonly KeyRequest[]): readonly KeyReply[] {
   const replies: KeyReply[] = [];
   for (const part of runsOf(requests)) {
@@ -49,7 +50,7 @@ export function executeAll(keys: Keyspace, requests: readonly KeyRequest[]): rea
   return replies;
 }
 
-/** The hash ends between two changes, and with it its time to live. */
+/** Signals that the hash is deleted between two changes, and its TTL with it. */
 class EndsBetween extends Error {}
 
 function changeTogether(keys: Keyspace, run: readonly [ChangeHash, ...ChangeHash[]]): readonly KeyReply[] {
@@ -81,7 +82,10 @@ function writeOnce(keys: Keyspace, run: readonly [ChangeHash, ...ChangeHash[]]):
   return 'type' in reply ? run.map((request) => keys.part(request)) : reply;
 }
 
-/** What the changes of hashes write, at most, whatever else is done to their keys, and by how much they grow. Changes nothing. */
+/**
+ * Returns the most that the hash changes can write, whatever else is done to their keys, and how much the hashes grow.
+ * It changes nothing.
+ */
 export function costOfRuns(
   store: SegmentStore,
   requests: readonly KeyRequest[],
@@ -119,20 +123,26 @@ export function costOfRuns(
   return { bytes, records, grows: growth > 0, growth };
 }
 
-/** The key that the buckets of a collection bear. */
+/** Returns the key that a collection's buckets carry. */
 function homeOf(store: SegmentStore, key: Uint8Array): Uint8Array {
   const { found } = store.partition;
   const isLarge = store.lookUp(key, store.clockMs) === 'hit' && found.kind === RECORD_HASH_HEAD;
   return (isLarge ? decodeHashHead(found).home : undefined) ?? key;
 }
 
-/** To try changes out on the hash that `key` has, or on none. @param isNew whatever there is */
+/**
+ * Returns a draft for a dry run of changes on the hash at `key`, or on an empty hash.
+ * @param isNew Whether to start empty regardless of what is stored.
+ */
 function draftOf(store: SegmentStore, key: Uint8Array, isNew: boolean): HashDraft {
   const isThere = !isNew && store.lookUp(key, store.clockMs) === 'hit' && store.entry.isHash;
   return store.hashes.draft(key, isThere ? store.hashes.found(key) : undefined, 0);
 }
 
-/** False if a part of the hash is lost: it ends then, and another begins. */
+/**
+ * Applies the changes to the draft. Returns false if part of the hash is lost, in which case the hash is deleted and a
+ * new one starts.
+ */
 function tryOut(draft: HashDraft, steps: number, changes: readonly HashChange[]): boolean {
   try {
     draft.begin(steps);

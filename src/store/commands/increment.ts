@@ -1,4 +1,4 @@
-/** Sums: `increment` of 64-bit integers, `add` of decimal fractions. */
+/** This module implements arithmetic: `increment` for 64-bit integers, and `add` for decimal fractions. */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { decodeInteger, encodeInteger, formatDecimal, isInt64, MAX_LENGTH, parseDecimal } from '../number-values.js';
 import { checkKey, invalid, rejected, type Rejection } from '../requests.js';
@@ -6,9 +6,12 @@ import type { StoredEntry } from '../segments/stored-entry.js';
 import type { ValueWriteCommand } from './command.js';
 
 const KIND = { increment: 4, add: 12 } as const;
-/** Digits of the longest 64-bit integer, with its sign. */
+/** The length of the longest 64-bit integer, including its sign. */
 const INTEGER_BYTES = 20;
-/** A sum of decimals is longer than both by a digit at most, and by the zeros between them. */
+/**
+ * The extra length allowed for a decimal sum, which exceeds its two operands by at most one digit and the zeros between
+ * them.
+ */
 const DECIMAL_BYTES = 330;
 
 const NO_INTEGER = 'the value is not a 64-bit decimal integer; set the key to one first';
@@ -59,17 +62,19 @@ export const add = {
   decode: (reader) => ({ type: 'add', key: reader.lengthAndBytes(), delta: toLatin1(reader.lengthAndBytes()) }),
 } satisfies ValueWriteCommand<'add'>;
 
-/** Of a value that is too long to be a number, only as much as shows that. */
+/** Returns the value's bytes or, if it is too long to be a number, just enough of them to show that. */
 function digitsIn(entry: Pick<StoredEntry, 'value' | 'valueBytes' | 'part'>): Uint8Array {
   return entry.valueBytes > MAX_LENGTH ? entry.part(0, MAX_LENGTH + 1) : entry.value();
 }
 
-/** Whether a refused sum was refused for the value that is there, not for what it would have become. */
+/**
+ * Returns whether an addition was refused because the stored value is not a number, rather than because of its result.
+ */
 export function isForNoNumber(message: string): boolean {
   return message === NO_INTEGER || message === NO_DECIMAL;
 }
 
-/** The integer after an increment of `before`, undefined for a missing key, which counts as 0; or why there is none. */
+/** Returns `before` plus `delta`, or a rejection. `before` is undefined for a missing key, which counts as 0. */
 export function incremented(before: Uint8Array | undefined, delta: bigint): bigint | Rejection {
   const current = before === undefined ? 0n : decodeInteger(before);
   if (current === undefined) {
@@ -79,7 +84,10 @@ export function incremented(before: Uint8Array | undefined, delta: bigint): bigi
   return isInt64(value) ? value : rejected('INVALID_ARGUMENT', `${current} + ${delta} does not fit 64 bits`);
 }
 
-/** The decimal number after an addition to `before`, as `incremented`. @param delta a number (`add.check`) */
+/**
+ * Like `incremented`, for decimal numbers.
+ * @param delta A valid number (`add.check`).
+ */
 export function added(before: Uint8Array | undefined, delta: string): string | Rejection {
   const current = before === undefined ? 0n : parseDecimal(toLatin1(before));
   if (current === undefined) return rejected('INVALID_ARGUMENT', NO_DECIMAL);

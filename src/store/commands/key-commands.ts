@@ -1,4 +1,4 @@
-/** The commands for one key: on their own, or as parts of a transaction. */
+/** This module lists the single-key commands, which run on their own or as parts of a transaction. */
 import type { KeyRequest } from '../requests.js';
 import { append, overwrite } from './append.js';
 import {
@@ -41,5 +41,5 @@ export function keyCommandOf(request: KeyRequest): KeyCommand<KeyRequest> {
   return KEY_COMMANDS[request.type];
 }
 
-/** By their kinds in the log. */
+/** The single-key commands by their log kinds. */
 export const KEY_COMMAND_OF_KIND = byKind<KeyRequest>(Object.values(KEY_COMMANDS));

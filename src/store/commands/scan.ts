@@ -1,4 +1,7 @@
-/** Requests about all keys. What `scan` and `count` answer is decided by their store (scan-page.ts), and so is a `flush`. */
+/**
+ * This module defines the requests that cover all keys. The store itself executes `scan` and `count` (scan-page.ts),
+ * and also `flush`.
+ */
 import { LIMITS } from '../../base/limits.js';
 import { ALL_DATABASES } from '../databases.js';
 import { FIRST_TAG } from '../index/hash-index.js';

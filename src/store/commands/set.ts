@@ -27,7 +27,7 @@ export const set = {
   isOfVersion2: ({ lifetime, isPacked }) => lifetime.type === 'until' || isPacked === true,
   writtenBytes: ({ value, isPacked }) => (isPacked === true ? packedLength(value, 0) : value.length),
   answeredBytes: ({ returnOld }, before) => (returnOld ? before : 0),
-  /** @param run the value, where it has been written in fragments */
+  /** @param run The value, if it has been written in fragments. */
   decide(keys, { key, value, isPacked, condition, lifetime, returnOld }, run?: FragmentRun) {
     const needsBefore = returnOld || condition.type !== 'always' || lifetime.type === 'keep';
     const before = returnOld ? keys.findString(key) : needsBefore ? keys.find(key) : undefined;

@@ -1,4 +1,7 @@
-/** Several requests for keys of one slot at once. What they write and answer is bounded as a whole, and known before anything is done. */
+/**
+ * This module executes several requests atomically on keys of one hash slot. The total that they write and return is
+ * limited, and is computed before anything is done.
+ */
 import { assert } from '../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
@@ -21,9 +24,9 @@ import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
 import { type Present, wallExpiry } from './write-options.js';
 
 const KIND = 14;
-/** From cluster version 5 on. */
+/** The kind of a transaction that is bound to a log index, from cluster version 5 on. */
 const KIND_AT_INDEX = 21;
-/** Precedes one of the other two in a transaction that may use the memory reserve. From cluster version 7 on. */
+/** A prefix of either other kind in a transaction that may use the memory reserve, from cluster version 7 on. */
 const KIND_WITH_RESERVE = 22;
 
 export const transaction = {
@@ -45,7 +48,7 @@ export const transaction = {
     throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);
   },
   isOfVersion2: () => true,
-  /** Refused as a whole, or carried out to its end. */
+  /** Either refuses the whole transaction or executes it to the end. */
   decide(keys, { unchanged, requests: all, mayUseReserve }) {
     const requests = withoutLastDeletes(all);
     const bytesOf = (key: Uint8Array): number | undefined =>
@@ -112,7 +115,10 @@ export const transaction = {
   },
 } satisfies WriteCommand<RequestOf<'transaction'>>;
 
-/** Those that have to be reckoned with. Deletes at the end write and answer nothing, and a script may have very many. */
+/**
+ * Returns the requests that count towards the limits. Trailing deletes write and return nothing, and a script may have
+ * very many.
+ */
 export function withoutLastDeletes(requests: readonly KeyRequest[]): readonly KeyRequest[] {
   return requests.slice(0, requests.findLastIndex((each) => each.type !== 'delete' || each.returnOld === true) + 1);
 }
@@ -124,18 +130,18 @@ function decodePart(reader: ByteReader): KeyRequest {
   return command.decode(reader, kind);
 }
 
-/** One request when it is its turn. */
+/** One request at its point of execution in the transaction. */
 export interface ValueStep {
   readonly request: KeyRequest;
-  /** Length of its key's value; undefined: there is none. */
+  /** The length of the key's value, or undefined if there is none. */
   readonly before: number | undefined;
-  /** What it writes, at most; undefined: nothing. */
+  /** The maximum number of bytes written, or undefined if nothing is written. */
   readonly written: number | undefined;
-  /** What it answers, at most. */
+  /** The maximum number of bytes returned. */
   readonly answered: number;
 }
 
-/** @param bytesOf length of the value that a key has before all of them */
+/** @param bytesOf Returns the length of a key's value before the transaction. */
 export function* valueSteps(
   requests: readonly KeyRequest[],
   bytesOf: (key: Uint8Array) => number | undefined,
@@ -154,7 +160,9 @@ export function* valueSteps(
   }
 }
 
-/** Why a transaction is refused that would write or answer too much; undefined if it is not. */
+/**
+ * Returns the refusal for a transaction that would write or return too much, or undefined if it is within the limits.
+ */
 export function transactionRefusal(
   requests: readonly KeyRequest[],
   bytesOf: (key: Uint8Array) => number | undefined,
@@ -174,7 +182,7 @@ function tooMuch(what: string): Rejection {
   return rejected('VALUE_TOO_LARGE', `the transaction may ${what}, at most ${most} are allowed; nothing was changed`);
 }
 
-/** What a request is told of fields of a hash, as they are before all of them. */
+/** Returns the bytes of hash fields that a request returns, based on the state before the transaction. */
 function fieldsAnswered(keys: Keyspace, request: KeyRequest): number {
   if (request.type !== 'get' || request.hash === undefined) return 0;
   if (request.hash.type === 'all' || request.hash.type === 'any') return 0;
@@ -182,7 +190,7 @@ function fieldsAnswered(keys: Keyspace, request: KeyRequest): number {
   return reply.type === 'get' ? (reply.value?.length ?? 0) : 0;
 }
 
-/** Whether a key is still as `seen`: a change of its time to live alone counts as well. */
+/** Returns whether a key is still as `seen`. A change to its TTL alone also counts. */
 export function isUnchanged(
   { version, expiresAtMs }: SeenKey,
   now: Present | undefined,
@@ -200,7 +208,7 @@ function recordsBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array
   return bytes;
 }
 
-/** By how much all of them make what is stored larger, at most. */
+/** Returns the most by which the requests can increase the stored size. */
 export function growthBytes(requests: readonly KeyRequest[], bytesOf: (key: Uint8Array) => number | undefined): number {
   let growth = 0;
   for (const { request, before, written } of valueSteps(requests, bytesOf)) {

@@ -1,4 +1,4 @@
-/** Times to live, and conditions on which a write happens: how they are checked, what they mean, and how they stand in the log. */
+/** This module validates, evaluates and encodes for the log the TTLs and conditions of writes. */
 import { assertNever } from '../../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
@@ -7,10 +7,10 @@ import type { LogTime } from '../log/log-clock.js';
 import { MAX_48_BITS } from '../segments/record.js';
 import { ALWAYS, checkWhole, type Condition, FOREVER, type Lifetime, type LifetimeCondition } from '../requests.js';
 
-/** What a write is decided on: the newest value of its key that is not over. */
+/** The state that a write is decided on: the newest unexpired value of its key. */
 export interface Present {
   readonly version: number;
-  /** Infinity when the key lives for ever. */
+  /** The expiry time, or Infinity if the key never expires. */
   readonly expiresAtMs: number;
 }
 
@@ -22,7 +22,7 @@ export function checkLifetime(lifetime: Lifetime): void {
     checkWhole('the expiry time in ms since 1970', lifetime.atMs, 0, Number.MAX_SAFE_INTEGER);
 }
 
-/** The log time at which a key that is written at `now` expires; Infinity: never. */
+/** Returns the log time at which a key written at `now` expires, or Infinity if it never does. */
 export function expiryOf(lifetime: Lifetime, before: Present | undefined, now: LogTime): number {
   switch (lifetime.type) {
     case 'forever':
@@ -38,7 +38,10 @@ export function expiryOf(lifetime: Lifetime, before: Present | undefined, now: L
   }
 }
 
-/** Whether a key that ends at `beforeMs` may end at `afterMs` instead; Infinity: never. */
+/**
+ * Returns whether the conditions allow a key's expiry time to change from `beforeMs` to `afterMs`. Infinity means no
+ * expiry.
+ */
 export function mayEndAt(
   conditions: readonly LifetimeCondition[] | undefined,
   beforeMs: number,
@@ -62,17 +65,20 @@ function holdsForEnd(condition: LifetimeCondition, beforeMs: number, afterMs: nu
   }
 }
 
-/** Null for ever. At least 1: a key whose time has run out by this node's clock exists until the log says otherwise. */
+/**
+ * Returns the remaining TTL, or null if there is none. It is at least 1, because a key that has expired by this node's
+ * clock exists until the log says otherwise.
+ */
 export function timeLeftMs(expiresAtMs: number, nowMs: number): number | null {
   return expiresAtMs === Infinity ? null : Math.max(1, expiresAtMs - nowMs);
 }
 
-/** The expiry time of a key as clients see it: by the wall clock, and null if it has none. */
+/** Returns a key's expiry time as clients see it: in wall-clock time, or null if it has none. */
 export function wallExpiry(expiresAtMs: number, clockOffsetMs: number): number | null {
   return expiresAtMs === Infinity ? null : Math.max(1, expiresAtMs - clockOffsetMs);
 }
 
-/** As records have it: 0 for ever, else at most what their 48 bits hold. */
+/** Converts an expiry time to its record form: 0 for no expiry, otherwise capped at 48 bits. */
 export function storedExpiry(expiresAtMs: number): number {
   return expiresAtMs === Infinity ? 0 : Math.min(expiresAtMs, MAX_48_BITS);
 }
@@ -106,7 +112,7 @@ export function checkCondition(condition: Condition): void {
     checkWhole('the version of a condition', condition.version, 1, Number.MAX_SAFE_INTEGER);
 }
 
-/** @param before undefined when the key does not exist. */
+/** @param before The key's state, or undefined if it does not exist. */
 export function conditionHolds(condition: Condition, before: Present | undefined): boolean {
   switch (condition.type) {
     case 'always':

@@ -1,9 +1,12 @@
 /**
- * How the records of a large collection are found. Each bears the run of the collection, a number, and its *home*: the key under which it became large.
+ * This module locates the records of a large collection. Each record carries the collection's run, a number, and its
+ * *home*, which is the key under which the collection became large.
  *
- * - A bucket is one record. One that is larger than records should be is cut into pieces, and its own record only says into how many. So the head stays
- *   small, whatever there is below it. Before cluster version 5 the head listed such buckets; they are read as they are until they change.
- * - A collection that is renamed keeps its home, so that no bucket is written. One more record, the *signpost*, then leads from buckets to the key.
+ * - A bucket is one record. A bucket that exceeds the preferred record size is split into pieces, and its own record
+ *   holds only their count. The head therefore stays small, whatever lies below it. Before cluster version 5 the head
+ *   listed such buckets; they are read in that form until they change.
+ * - A renamed collection keeps its home, so that no bucket is rewritten. An extra record, the *signpost*, then leads
+ *   from the buckets to the key.
  */
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
@@ -11,39 +14,47 @@ import type { PartitionStore } from '../segments/partition-store.js';
 import { isHead, RECORD_BUCKET, RECORD_HEAD, type RecordView } from '../segments/record.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 
-/** As many kilobytes as a store has. */
+/** The maximum number of buckets, which is the number of kilobytes that a store can hold. */
 export const MAX_BUCKETS = 2 ** 24;
 export const MAX_PIECES = 126;
-/** Between the numbers of the pieces that a head lists. All others that might meet these are negative. */
+/**
+ * The step between the record numbers of the pieces that a head lists. All other numbers that might collide with these
+ * are negative.
+ */
 export const LISTED_STEP = 2 ** 16;
-/** Number of the record whose value is the key. */
+/** The number of the record whose value is the collection's current key. */
 export const SIGNPOST = -1;
 
-/** @param piece 1..MAX_PIECES; 0: the bucket's own record */
+/** @param piece 1..MAX_PIECES, or 0 for the bucket's own record. */
 export function numberOf(bucket: number, piece = 0): number {
   return piece === 0 && bucket < LISTED_STEP ? bucket : (1 << 31) | (piece << 24) | bucket;
 }
 
-/** The value of a bucket that is in pieces. No field begins so: it is a length of 0 in two bytes. */
+/**
+ * Encodes the value of a bucket that is split into pieces. It starts with a length of 0 in two bytes, which no field
+ * does.
+ */
 export function encodePieceCount(pieces: number): Uint8Array {
   return Uint8Array.of(0x80, 0, pieces);
 }
 
-/** Of a bucket's own record; 0: it has the fields itself. */
+/** Returns the piece count in a bucket's own record, or 0 if that record holds the fields itself. */
 export function pieceCountIn({ bytes, keyEnd, valueEnd }: RecordView): number {
   return valueEnd - keyEnd === 3 && bytes[keyEnd] === 0x80 && bytes[keyEnd + 1] === 0 ? (bytes[keyEnd + 2] ?? 0) : 0;
 }
 
-/** Fragments of one large value, or the records of one collection. Whatever looks for them leaves `partition.found` elsewhere. */
+/**
+ * The fragments of one large value, or the records of one collection. Any lookup of them overwrites `partition.found`.
+ */
 export class NumberedRecords {
   readonly home: Uint8Array;
   readonly run: number;
   protected readonly partition: PartitionStore;
-  /** Of fragments, or of buckets. */
+  /** The number of fragments or buckets. */
   readonly count: number;
   private readonly homeTag: number;
 
-  /** @param home borrowed for as long as this is used */
+  /** @param home The home key, which is borrowed for as long as this object is used. */
   constructor(partition: PartitionStore, home: Uint8Array, run: number, count: number) {
     this.partition = partition;
     this.home = home;
@@ -52,7 +63,7 @@ export class NumberedRecords {
     this.count = count;
   }
 
-  /** As `PartitionStore.findFragment`. */
+  /** Finds a record by number, like `PartitionStore.findFragment`. */
   find(number: number): Location {
     return this.partition.findFragment(this.home, this.homeTag, this.run, number);
   }
@@ -61,7 +72,7 @@ export class NumberedRecords {
     return this.partition.hash.fragmentTag(this.homeTag, this.run, number);
   }
 
-  /** Finds those whose values, one behind the other, are the whole. */
+  /** Visits the records whose concatenated values form the whole content. */
   eachWithContent(visit: (location: Location) => void): void {
     for (let number = 0; number < this.count; number++) visit(this.find(number));
   }
@@ -81,7 +92,9 @@ export class BucketRecords extends NumberedRecords {
     this.hasSignpost = head.home !== undefined;
   }
 
-  /** Numbers of the records of a bucket, its own first. Of pieces nothing is known while that one is elsewhere. */
+  /**
+   * Returns the record numbers of a bucket, its own first. Its pieces are unknown while its own record is not local.
+   */
   ofBucket(bucket: number): readonly number[] {
     const listed = this.listed.get(bucket);
     if (listed !== undefined) return Array.from({ length: listed }, (_, i) => bucket + i * LISTED_STEP);
@@ -90,7 +103,10 @@ export class BucketRecords extends NumberedRecords {
     return pieces === 0 ? [own] : Array.from({ length: 1 + pieces }, (_, piece) => numberOf(bucket, piece));
   }
 
-  /** Finds them, each once: a whole collection has a hundred thousand. `visit` is called with `partition` as the search has left it. */
+  /**
+   * Visits a bucket's records with one lookup each, because a whole collection has a hundred thousand. `visit` sees
+   * `partition` as the lookup left it.
+   */
   eachOf(bucket: number, visit: (location: Location, number: number, hasFields: boolean) => void): void {
     if (this.listed.has(bucket)) {
       for (const number of this.ofBucket(bucket)) visit(this.find(number), number, true);
@@ -118,7 +134,7 @@ export class BucketRecords extends NumberedRecords {
   }
 }
 
-/** Those that the head in `view` describes. Valid until the next change of the store. */
+/** Returns the records that the head in `view` describes. They are valid until the next change to the store. */
 export function recordsUnder(partition: PartitionStore, view: RecordView): NumberedRecords {
   if (view.kind !== RECORD_HEAD) return new BucketRecords(partition, view.key(), decodeHashHead(view));
   const { version, count } = decodeHeadValue(view);
@@ -126,8 +142,8 @@ export function recordsUnder(partition: PartitionStore, view: RecordView): Numbe
 }
 
 /**
- * Location of the head that the numbered record in `view` belongs to, described in `partition.found`. 0: there is none any more, or, if
- * `partition.unsettled` says so, the way to it is elsewhere.
+ * Returns the location of the head that owns the numbered record in `view`, and describes it in `partition.found`.
+ * Returns 0 if the head no longer exists or, if `partition.unsettled` is set, a record needed to find it is not local.
  */
 export function headOver(partition: PartitionStore, view: RecordView): Location {
   const { found } = partition;

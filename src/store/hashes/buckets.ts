@@ -1,27 +1,32 @@
 /**
- * Which bucket a field is in: linear hashing (Litwin, "Linear hashing: a new tool for file and table addressing", VLDB 1980). The number of buckets
- * alone tells it, and buckets are split or joined one at a time, so that no change is a large one.
+ * This module maps fields to buckets by linear hashing (Litwin, "Linear hashing: a new tool for file and table
+ * addressing", VLDB 1980). The mapping depends only on the number of buckets, and buckets are split or merged one at a
+ * time, so no change is large.
  *
- * A scan goes through the fields in the order of their tags, the lowest bit first. There each bucket is a stretch, whatever their number, so a field
- * that is there all the time comes exactly once, though buckets are split meanwhile.
+ * A scan visits the fields in bit-reversed order of their tags. In that order each bucket is a contiguous range,
+ * whatever the number of buckets, so a field that exists throughout is returned exactly once even if buckets are split
+ * meanwhile.
  */
 
-/** Behind the last field. */
+/** The scan position after the last field. */
 export const SCAN_END = 2 ** 32;
 
-/** @param tag of the name, as KeyHash gives it. @param count of buckets, at least 1 */
+/**
+ * @param tag The tag of the field name, from KeyHash.
+ * @param count The number of buckets, at least 1.
+ */
 export function bucketOf(tag: number, count: number): number {
   const half = highestBit(count);
   const bucket = tag & (2 * half - 1);
   return bucket < count ? bucket : bucket & (half - 1);
 }
 
-/** The bucket that `bucket`, the last one, was split from, and is joined with. */
+/** Returns the bucket that the last bucket, `bucket`, was split from and is merged into. */
 export function parentOf(bucket: number): number {
   return bucket - highestBit(bucket);
 }
 
-/** Where a scan comes by a field. */
+/** Returns the scan position of a field. */
 export function scanPositionOf(tag: number): number {
   let bits = tag;
   bits = ((bits >>> 1) & 0x55555555) | ((bits & 0x55555555) << 1);
@@ -33,11 +38,11 @@ export function scanPositionOf(tag: number): number {
 
 export interface Stretch {
   readonly bucket: number;
-  /** Where the next bucket begins, or SCAN_END. */
+  /** The scan position at which the next bucket starts, or SCAN_END. */
   readonly end: number;
 }
 
-/** The bucket that a scan is in at `place`. */
+/** Returns the bucket that contains the scan position `place`. */
 export function stretchAt(place: number, count: number): Stretch {
   const bucket = bucketOf(scanPositionOf(place | 0), count);
   const half = highestBit(count);

@@ -1,9 +1,9 @@
 /**
- * Fields of a hash as bytes, in the order in which they came:
+ * This module encodes the fields of a hash in insertion order:
  *
  *   fields := (length of the name(varint) length of the value(varint) name value)*
  *
- * Several of these one behind the other are one again. Their bytes are trusted: only this file writes them.
+ * The concatenation of such encodings is again a valid one. The bytes are trusted, because only this file writes them.
  */
 import { ByteSlab } from '../../base/bytes.js';
 import { copyBytes, varintBytes, writeVarint } from '../segments/record.js';
@@ -13,12 +13,12 @@ export interface Field {
   readonly value: Uint8Array;
 }
 
-/** Buckets that are changed are soon written, and dropped. */
+/** The allocator for changed buckets, which are soon written and dropped. */
 const SLAB = new ByteSlab();
 
-/** Goes from field to field. */
+/** Iterates over encoded fields. */
 export class FieldCursor {
-  /** Where the field begins, its name, its value, and where it ends. */
+  /** The offsets of the current field's start, name, value and end. */
   start = 0;
   nameStart = 0;
   valueStart = 0;
@@ -29,7 +29,7 @@ export class FieldCursor {
     this.bytes = fields;
   }
 
-  /** False behind the last one. */
+  /** Advances to the next field. Returns false after the last one. */
   next(): boolean {
     const { bytes } = this;
     if (this.end >= bytes.length) return false;
@@ -53,18 +53,18 @@ export class FieldCursor {
     return true;
   }
 
-  /** Goes on to the field with that name. False if there is none. */
+  /** Advances to the field with that name. Returns false if there is none. */
   find(name: Uint8Array): boolean {
     while (this.next()) if (this.hasName(name)) return true;
     return false;
   }
 
-  /** A view. */
+  /** A view of the current field's name. */
   get name(): Uint8Array {
     return this.bytes.subarray(this.nameStart, this.valueStart);
   }
 
-  /** A view. */
+  /** A view of the current field's value. */
   get value(): Uint8Array {
     return this.bytes.subarray(this.valueStart, this.end);
   }
@@ -85,7 +85,7 @@ export function fieldBytes({ name, value }: Field): number {
   return varintBytes(name.length) + varintBytes(value.length) + name.length + value.length;
 }
 
-/** @returns where the field ends */
+/** @returns The offset at which the field ends. */
 export function writeField(target: Uint8Array, at: number, { name, value }: Field): number {
   const nameStart = writeVarint(target, writeVarint(target, at, name.length), value.length);
   copyBytes(name, target, nameStart);
@@ -100,7 +100,7 @@ export function encodeFields(fields: readonly Field[]): Uint8Array {
   return bytes;
 }
 
-/** Names and values are views. */
+/** Decodes fields, whose names and values are views of the input. */
 export function fieldsIn(bytes: Uint8Array): Field[] {
   const cursor = new FieldCursor(bytes);
   const fields: Field[] = [];
@@ -108,13 +108,16 @@ export function fieldsIn(bytes: Uint8Array): Field[] {
   return fields;
 }
 
-/** The same, as they are needed. */
+/** Like `fieldsIn`, but decodes lazily. */
 export function* eachFieldIn(bytes: Uint8Array): Generator<Field> {
   const cursor = new FieldCursor(bytes);
   while (cursor.next()) yield { name: cursor.name, value: cursor.value };
 }
 
-/** `fields` without the bytes from `start` to `end`, and with `field`, if there is one, in their place. The caller's. */
+/**
+ * Returns a copy of `fields` with the bytes from `start` to `end` replaced by `field`, or removed if it is undefined.
+ * The caller owns the result.
+ */
 export function replaced(fields: Uint8Array, start: number, end: number, field: Field | undefined): Uint8Array {
   const newBytes = field === undefined ? 0 : fieldBytes(field);
   const bytes = SLAB.take(fields.length - (end - start) + newBytes);

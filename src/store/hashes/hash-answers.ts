@@ -1,8 +1,9 @@
 /**
- * What is answered about a hash, in the bytes of a value, so that it travels as values do, however large it is:
+ * This module encodes the reply to a hash query as the bytes of a value, so that it is transferred like a value,
+ * however large it is:
  *
- *   fields := (0(1 byte) | length + 1(varint) value)*      in the order of the names that were asked for; 0: there is no such field
- *   all    := fields, as fields.ts has them
+ *   fields := (0(1 byte) | length + 1(varint) value)*      in the order of the requested names; 0: there is no such field
+ *   all    := fields, as encoded by fields.ts
  *   any    := kind(1 byte) (all | the value of a string)     0: a string; else one more than the number of its kind (collection.ts)
  *   page   := from(varint) fields                           where the next page begins; 0: this is the last one
  */
@@ -22,9 +23,9 @@ export interface HashPage {
   readonly fields: readonly Field[];
 }
 
-/** What an answer takes beside its values, at most. */
+/** The maximum overhead of a reply beyond its values. */
 const ANSWER_BYTES = 16;
-/** Answers are soon dropped. */
+/** The allocator for replies, which are short-lived. */
 const SLAB = new ByteSlab();
 
 export function encodeValues(values: readonly (Uint8Array | undefined)[]): Uint8Array {
@@ -41,7 +42,7 @@ export function encodeValues(values: readonly (Uint8Array | undefined)[]): Uint8
   return answer;
 }
 
-/** The buckets that an answer is made of; of a page, the first, since it may end there. */
+/** Returns the buckets that a reply needs. For a page it is only the first, because the page may end there. */
 export function bucketsFor(hash: BucketSource & HashCounts, question: FieldQuery): Iterable<number> {
   switch (question.type) {
     case 'fields':
@@ -58,7 +59,7 @@ export function bucketsFor(hash: BucketSource & HashCounts, question: FieldQuery
   }
 }
 
-/** @param of undefined: a string */
+/** @param of The kind of collection, or undefined for a string. */
 export function encodeAny(of: Collection | undefined, value: Uint8Array): Uint8Array {
   const answer = new Uint8Array(1 + value.length);
   answer[0] = of === undefined ? 0 : 1 + collectionNumber(of);
@@ -66,13 +67,16 @@ export function encodeAny(of: Collection | undefined, value: Uint8Array): Uint8A
   return answer;
 }
 
-/** A view. */
+/** Decodes an `any` reply. The value is a view of the input. */
 export function anyIn(answer: Uint8Array): { readonly of: Collection | undefined; readonly value: Uint8Array } {
   const [kind = 0] = answer;
   return { of: kind === 0 ? undefined : collectionOf(kind - 1), value: answer.subarray(1) };
 }
 
-/** In the order of the names. Views. @param answer null: there is no such key */
+/**
+ * Decodes the values as views, in the order of the requested names.
+ * @param answer The reply, or null if the key does not exist.
+ */
 export function valuesIn(answer: Uint8Array | null, names: number): readonly (Uint8Array | null)[] {
   const values = new Array<Uint8Array | null>(names).fill(null);
   if (answer === null) return values;
@@ -113,7 +117,10 @@ export function pageOf(next: number, fields: Uint8Array): Uint8Array {
   return new ByteWriter(fields.length + ANSWER_BYTES).varint(next).raw(fields).finish();
 }
 
-/** Views. @param answer null: there is no such key */
+/**
+ * Decodes a page, whose fields are views of the input.
+ * @param answer The reply, or null if the key does not exist.
+ */
 export function pageIn(answer: Uint8Array | null): HashPage {
   if (answer === null) return { next: 0, fields: [] };
   const reader = new ByteReader(answer);

@@ -1,4 +1,4 @@
-/** Changes of a hash and questions to it, as they stand in the log of raft mode and go from node to node. */
+/** This module encodes hash changes and field queries for the log of raft mode and for messages between nodes. */
 import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
@@ -6,18 +6,21 @@ import { type Collection, collectionNumber, COLLECTIONS } from '../collection.js
 import type { HashChange, FieldQuery } from '../requests.js';
 import type { Field } from './fields.js';
 
-/** In logs: none is ever changed, or given to another. */
+/** The kind numbers. They are stored in logs, and must never be changed or reassigned. */
 const CHANGE = { set: 1, 'set-new': 2, remove: 3, increment: 4, add: 5, edit: 6, rename: 7 } as const;
 const QUESTION = { fields: 1, all: 2, page: 3, any: 4, some: 5 } as const;
 
-/** Stands before what is about another collection than a hash: its number is added. */
+/** The prefix byte for a collection other than a hash. The collection's number is added to it. */
 const OF_COLLECTION = 16;
 
 function encodeOf(writer: ByteWriter, { of }: { readonly of?: Collection }): void {
   if (of !== undefined && of !== 'hash') writer.uint8(OF_COLLECTION + collectionNumber(of));
 }
 
-/** Undefined: it is about a hash. @throws MalformedBytes */
+/**
+ * Decodes the collection prefix. Returns undefined for a hash.
+ * @throws MalformedBytes
+ */
 function decodeOf(reader: ByteReader): Collection | undefined {
   const number = (reader.peek() ?? 0) - OF_COLLECTION;
   if (number < 0) return undefined;
@@ -50,7 +53,10 @@ export function encodeChange(writer: ByteWriter, change: HashChange): void {
   }
 }
 
-/** Names and values are views of what is read. @throws MalformedBytes */
+/**
+ * Decodes a change, whose names and values are views of the input.
+ * @throws MalformedBytes
+ */
 export function decodeChange(reader: ByteReader): HashChange {
   const of = decodeOf(reader);
   const change = decodeChangeOfHash(reader);
@@ -92,7 +98,10 @@ export function encodeFieldQuery(writer: ByteWriter, question: FieldQuery): void
   if (question.type === 'page') writer.varint(question.from).varint(question.limit);
 }
 
-/** Names are views of what is read. @throws MalformedBytes */
+/**
+ * Decodes a field query, whose names are views of the input.
+ * @throws MalformedBytes
+ */
 export function decodeFieldQuery(reader: ByteReader): FieldQuery {
   const of = decodeOf(reader);
   const question = decodeQuestionOfHash(reader);

@@ -1,51 +1,55 @@
 /**
- * A hash while it is changed. Buckets are read as they are needed, and nothing of what is stored changes until all is written at once (hash-store.ts).
+ * This module holds a hash while it is being changed. Buckets are read on demand, and nothing stored changes until
+ * everything is written atomically (hash-store.ts).
  *
- * Buckets keep to a size, whatever the number of fields, so that a field of a large hash costs at most about twice as much as one of a small hash. Before cluster version 5,
- * where all of a hash ends in one entry of the log, they grow with their number. A field that is itself larger
- * than a bucket should be counts as one of that size, since splitting would not help.
+ * Buckets keep a target size whatever the number of fields, so a field of a large hash costs at most about twice as
+ * much as one of a small hash. Before cluster version 5, where a whole hash is deleted in one log entry, buckets grow
+ * with their number. A very large field counts as only a few buckets (`weightOf`), because further splitting would not
+ * help.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { MAX_BUCKETS } from './bucket-records.js';
 import { bucketOf, parentOf } from './buckets.js';
 import { type Field, fieldBytes, FieldCursor, replaced } from './fields.js';
 
-/** For one field. */
+/** The maximum number of buckets that one field accounts for. */
 const MOST_BUCKETS = 8;
-/** Before cluster version 5, buckets grow with their number from here on. */
+/** The bucket count from which buckets grow with their number, before cluster version 5. */
 export const SMALL_BUCKETS = 1024;
 
 export interface HashCounts {
   readonly buckets: number;
   readonly fieldCount: number;
-  /** Of the fields, together. */
+  /** The total size of the fields. */
   readonly valueBytes: number;
-  /** The same, but large fields count less (weightOf). */
+  /** The total size of the fields, with large fields counting less (weightOf). */
   readonly weight: number;
 }
 
-/** What is stored. */
+/** The stored state of a hash. */
 export interface BucketSource {
-  /** Fields of a bucket, borrowed. Undefined: they are elsewhere. */
+  /** Returns a bucket's fields, which are borrowed, or undefined if they are not local. */
   read(bucket: number): Uint8Array | undefined;
   tagOf(name: Uint8Array): number;
 }
 
-/** What a field counts as. A large one gets several buckets, so that few share one with another. */
+/**
+ * Returns the weight of a field. A large field accounts for several buckets, so that few fields share a bucket with it.
+ */
 export function weightOf(fieldBytes: number, bucketBytes: number): number {
   return Math.min(fieldBytes, MOST_BUCKETS * bucketBytes);
 }
 
 /**
- * How many buckets are split or joined with a change of fields that take so many bytes, at most: about twice what is needed, so that what was left out is
- * made up for.
+ * Returns the maximum number of bucket splits or merges for a change to fields of these sizes. It is about twice what
+ * is needed, so that skipped steps are made up.
  */
 export function stepsFor(changedBytes: readonly number[], bucketBytes: number): number {
   const weight = changedBytes.reduce((sum, bytes) => sum + weightOf(bytes, bucketBytes), 0);
   return 2 + Math.ceil((2 * weight) / bucketBytes);
 }
 
-/** Those of `buckets` that may be read for so many steps, beside the ones that the change is about. */
+/** Returns the buckets that this many split or merge steps may read, in addition to those that the change affects. */
 export function neighbours(buckets: number, steps: number): ReadonlySet<number> {
   const found = new Set<number>();
   for (let step = 0; step < steps; step++) {
@@ -57,7 +61,7 @@ export function neighbours(buckets: number, steps: number): ReadonlySet<number> 
   return found;
 }
 
-/** A bucket that a change is about is nowhere. */
+/** Signals that a bucket that a change needs is missing. */
 export class BucketMissing extends Error {}
 
 export class HashDraft implements HashCounts {
@@ -69,12 +73,16 @@ export class HashDraft implements HashCounts {
   private readonly bucketBytes: number;
   private stepsLeft: number;
   private readonly smallBuckets: number;
-  /** As they are now, in memory of their own. */
+  /** The current contents of the changed buckets, each in its own memory. */
   private readonly changed = new Map<number, Uint8Array>();
-  /** Buckets that have changed since `begin`. */
+  /** The buckets that have changed since `begin`. */
   private readonly touched = new Set<number>();
 
-  /** @param bucketBytes what a bucket should take. @param steps as `stepsFor` tells. @param smallBuckets from how many on they grow */
+  /**
+   * @param bucketBytes The target size of a bucket.
+   * @param steps The result of `stepsFor`.
+   * @param smallBuckets The bucket count from which buckets grow.
+   */
   constructor(source: BucketSource & HashCounts, bucketBytes: number, steps: number, smallBuckets = Infinity) {
     this.smallBuckets = smallBuckets;
     const { buckets, fieldCount, valueBytes, weight } = source;
@@ -91,7 +99,10 @@ export class HashDraft implements HashCounts {
     return this.changed.size > 0;
   }
 
-  /** Another change of what is drafted. @param steps as `stepsFor` tells */
+  /**
+   * Starts another change to the draft.
+   * @param steps The result of `stepsFor`.
+   */
   begin(steps: number): void {
     this.stepsLeft = steps;
     this.touched.clear();
@@ -107,18 +118,18 @@ export class HashDraft implements HashCounts {
     return bytes;
   }
 
-  /** Those that there still are, with their fields. */
+  /** Yields the changed buckets that still exist, with their fields. */
   *changedBuckets(): IterableIterator<readonly [bucket: number, fields: Uint8Array]> {
     for (const change of this.changed) if (change[0] < this.buckets) yield change;
   }
 
-  /** The value of a field; undefined if there is none. Borrowed. */
+  /** Returns a field's value, which is borrowed, or undefined if there is no such field. */
   get(name: Uint8Array): Uint8Array | undefined {
     const cursor = new FieldCursor(this.fieldsOf(this.bucketWith(name)));
     return cursor.find(name) ? cursor.value : undefined;
   }
 
-  /** False if the hash had the field already. */
+  /** Sets a field. Returns false if the hash already had it. */
   set(field: Field): boolean {
     const bucket = this.bucketWith(field.name);
     const fields = this.fieldsOf(bucket);
@@ -135,7 +146,7 @@ export class HashDraft implements HashCounts {
     return isNew;
   }
 
-  /** False if there was none. */
+  /** Deletes a field. Returns false if it did not exist. */
   delete(name: Uint8Array): boolean {
     const bucket = this.bucketWith(name);
     const fields = this.fieldsOf(bucket);
@@ -162,14 +173,14 @@ export class HashDraft implements HashCounts {
     return fields;
   }
 
-  /** @param sign of a field that comes or goes */
+  /** @param sign 1 for an added field, -1 for a removed one. */
   private count(sign: 1 | -1, sizeBytes: number): void {
     this.fieldCount += sign;
     this.valueBytes += sign * sizeBytes;
     this.weight += sign * weightOf(sizeBytes, this.bucketBytes);
   }
 
-  /** Has as many buckets as fit the fields, or comes a little nearer to that. */
+  /** Splits or merges buckets, in a bounded number of steps, towards the count that fits the fields. */
   private adapt(): void {
     for (; this.stepsLeft > 0; this.stepsLeft--) {
       if (this.weight > (this.buckets + 1) * this.usualBytes) {
@@ -182,7 +193,7 @@ export class HashDraft implements HashCounts {
     return this.bucketBytes * Math.max(1, this.buckets / this.smallBuckets);
   }
 
-  /** False if the bucket that is next is elsewhere. */
+  /** Returns false if the next bucket to split is not available locally. */
   private split(): boolean {
     const parent = parentOf(this.buckets);
     const fields = this.changed.get(parent) ?? this.source.read(parent);

@@ -1,4 +1,4 @@
-/** Changes of collections in a segment store, each in one step of its log. */
+/** This module changes collections in a segment store, each change in one step of its log. */
 import type { Collection } from '../collection.js';
 import { BucketMissing, type HashDraft } from './hash-draft.js';
 import type { StoredHash } from './hash-store.js';
@@ -6,10 +6,12 @@ import { wrongTypeError } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
 /**
- * Changes the hash that `key` has, or gives it one, as `edit` says; all of it is one step. Without fields it ends. `version` is for what has changed. What
- * `edit` throws leaves the hash as it was, and it may be asked again, of an empty one, where the hash has to go to make room.
- * @param steps as `stepsFor` tells. @param of which kind of collection it is, or is to be
- * @throws DcacheError WRONG_TYPE, VALUE_TOO_LARGE, STORE_FULL
+ * Applies `edit` to the hash at `key` in one step, creating the hash if necessary. A hash without fields is deleted.
+ * `version` is assigned if anything changed. If `edit` throws, the hash is unchanged. `edit` may be called again on an
+ * empty hash if the existing one has to be evicted to free space.
+ * @param steps The result of `stepsFor`.
+ * @param of The kind of the existing or new collection.
+ * @throws DcacheError WRONG_TYPE, VALUE_TOO_LARGE or STORE_FULL.
  */
 export function editHash<Result>(
   store: SegmentStore,
@@ -49,8 +51,9 @@ export function editHash<Result>(
 }
 
 /**
- * Gives `to` the collection of `from`, with its time to live, in place of what it has. Where there is none, `to` ends: as if it had been evicted afterwards.
- * @throws DcacheError KEY_TOO_LARGE, STORE_FULL
+ * Moves the collection at `from`, with its TTL, to `to`, replacing what is there. If there is no such collection, `to`
+ * is deleted, as if it had been evicted after the rename.
+ * @throws DcacheError KEY_TOO_LARGE or STORE_FULL.
  */
 export function renameHash(store: SegmentStore, from: Uint8Array, to: Uint8Array, version: number): boolean {
   store.checkSizes(to, 0);
@@ -66,7 +69,7 @@ export function renameHash(store: SegmentStore, from: Uint8Array, to: Uint8Array
   return true;
 }
 
-/** What is there instead and is over is removed. */
+/** Returns the collection to edit, if there is one. An expired value at the key is removed. */
 function hashToEdit(store: SegmentStore, key: Uint8Array, of: Collection): StoredHash | undefined {
   const found = store.lookUp(key, store.clockMs);
   if (found === 'hit') {

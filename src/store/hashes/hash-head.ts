@@ -1,10 +1,10 @@
 /**
- * What the first record of a large hash says of its buckets. It begins as that of a large value does (fragments.ts), with the number of buckets for that
- * of fragments, and goes on:
+ * This module encodes the head record of a large hash, which describes its buckets. It starts like the head of a large
+ * value (fragments.ts), with the number of buckets in place of the number of fragments, and continues:
  *
  *   number of fields(varint) weight(varint) bytes of the records of buckets(varint) (bucket(varint) records(varint))* [0 0 home]
  *
- * bucket-records.ts says how the records of buckets are found.
+ * bucket-records.ts describes how the bucket records are found.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -12,19 +12,19 @@ import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES } from '../segments/
 import type { RecordView } from '../segments/record.js';
 
 export interface HashHead {
-  /** Version of the records of its buckets. */
+  /** The version of the bucket records. */
   readonly run: number;
   readonly buckets: number;
   readonly fieldCount: number;
-  /** Of the fields, together. */
+  /** The total size of the fields. */
   readonly valueBytes: number;
-  /** The same, but large fields count less (hash-draft.ts). */
+  /** The total size of the fields, with large fields counting less (hash-draft.ts). */
   readonly weight: number;
-  /** Of the records of buckets. */
+  /** The total size of the bucket records. */
   readonly storedBytes: number;
-  /** Buckets of several records that were written before cluster version 5, and of how many. */
+  /** The record count of each multi-record bucket that was written before cluster version 5. */
   readonly pieces: ReadonlyMap<number, number>;
-  /** The key that its buckets bear, where it has been renamed since they began. */
+  /** The key that the buckets carry, if the collection has been renamed since they were created. */
   readonly home: Uint8Array | undefined;
 }
 
@@ -39,7 +39,7 @@ export function encodeHashHead(head: HashHead): Uint8Array {
   return writer.finish();
 }
 
-/** Reads the value in `view`, which is the head of a hash, or remains of one. */
+/** Decodes the value in `view`, which is the head of a hash or its lazy-free record. */
 export function decodeHashHead(view: RecordView): HashHead {
   const { version: run, count: buckets, valueBytes } = decodeHeadValue(view);
   const reader = new ByteReader(view.bytes.subarray(view.keyEnd + HEAD_VALUE_BYTES, view.valueEnd));

@@ -1,7 +1,8 @@
 /**
- * Hashes in a store of segments. A small one is one record with all of its fields. A larger one is cut into buckets by the tags of the names: its first
- * record says how many there are, and a change writes that and the buckets that it is about, in one step of the log. To whatever else goes through records,
- * buckets are what fragments are to a large value.
+ * This module stores hashes in a segment store. A small hash is one record with all its fields. A larger one is split
+ * into buckets by the tags of the field names. Its head record holds the number of buckets, and a change writes the
+ * head and the affected buckets in one log step. Other code that traverses records treats buckets like the fragments of
+ * a large value.
  */
 import { assert } from '../../base/assert.js';
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
@@ -46,34 +47,34 @@ export interface HashStoreDeps {
   readonly values: Values;
 }
 
-/** What a bucket of the hash under a key should take. The key is in each of its records. */
+/** Returns the target bucket size for the hash at a key. The key is stored in each of its records. */
 export function bucketBytesFor({ fragmentAboveBytes }: SegmentLayout, key: Uint8Array): number {
   return Math.max(fragmentAboveBytes / 16, 4 * key.length);
 }
 
-/** Fields in one record, at most. */
+/** Returns the maximum bytes of fields in one record. */
 function pieceBytesFor({ fragmentAboveBytes }: SegmentLayout, key: Uint8Array): number {
   return Math.max(fragmentAboveBytes, key.length);
 }
 
-/** A hash as it is stored. Valid until the next change of the store. */
+/** A stored hash. It is valid until the next change to the store. */
 export class StoredHash implements BucketSource, HashCounts {
   readonly version: number;
-  /** 0: never. */
+  /** The expiry time, or 0 if the hash never expires. */
   readonly expiresAtMs: number;
-  /** Undefined of a small one. */
+  /** The head, or undefined for a small hash. */
   readonly head: HashHead | undefined;
   readonly buckets: number;
   readonly fieldCount: number;
   readonly valueBytes: number;
   readonly weight: number;
   private readonly partition: PartitionStore;
-  /** Undefined of a small one. */
+  /** The bucket records, or undefined for a small hash. */
   readonly records: BucketRecords | undefined;
-  /** Of a small one. */
+  /** The fields of a small hash. */
   private readonly fields: Uint8Array;
 
-  /** @param view the first record */
+  /** @param view The hash's first record. */
   constructor(partition: PartitionStore, key: Uint8Array, view: RecordView) {
     this.partition = partition;
     this.version = view.version;
@@ -108,18 +109,18 @@ export class StoredHash implements BucketSource, HashCounts {
     return this.partition.hash.keyTag(name, 0, name.length);
   }
 
-  /** Whether the bucket is here as it was written; what is damaged is dropped (PartitionStore.isReadable). */
+  /** Returns whether the bucket is local and intact. Damaged data is dropped (PartitionStore.isReadable). */
   isReadable(bucket: number): boolean {
     return this.unreadableTags(bucket).length === 0;
   }
 
-  /** Whether a part of the hash is nowhere. */
+  /** Whether part of the hash is lost. */
   get isBroken(): boolean {
     for (let bucket = 0; bucket < this.buckets; bucket++) if (this.hasLost(bucket)) return true;
     return false;
   }
 
-  /** Whether a part of the bucket is nowhere. */
+  /** Returns whether part of the bucket is lost. */
   hasLost(bucket: number): boolean {
     const { partition, records } = this;
     let hasLost = false;
@@ -129,7 +130,7 @@ export class StoredHash implements BucketSource, HashCounts {
     return hasLost;
   }
 
-  /** Tags of the records of a bucket that are not. */
+  /** Returns the tags of the bucket's records that are not readable. */
   unreadableTags(bucket: number): readonly number[] {
     const { partition, records } = this;
     const tags: number[] = [];
@@ -139,7 +140,7 @@ export class StoredHash implements BucketSource, HashCounts {
     return tags;
   }
 
-  /** Borrowed if it is one record. */
+  /** Returns a bucket's fields, which are borrowed if the bucket is a single record. */
   read(bucket: number): Uint8Array | undefined {
     const { records, head } = this;
     const { found } = this.partition;
@@ -154,7 +155,7 @@ export class StoredHash implements BucketSource, HashCounts {
   }
 }
 
-/** One that does not exist yet. */
+/** A hash that does not exist yet. */
 class NoHash implements BucketSource, HashCounts {
   readonly buckets = 1;
   readonly fieldCount = 0;
@@ -175,7 +176,7 @@ class NoHash implements BucketSource, HashCounts {
   }
 }
 
-/** What it takes to write a draft. */
+/** The cost of writing a draft. */
 export interface HashCost {
   readonly bytes: number;
   readonly records: number;
@@ -190,12 +191,12 @@ interface PlannedBucket {
   readonly pieces: number;
 }
 
-/** What a change writes. */
+/** The writes that a change performs. */
 export interface HashPlan {
-  /** All is in the first record. */
+  /** Whether everything fits in the first record. */
   readonly isSmall: boolean;
   readonly buckets: readonly PlannedBucket[];
-  /** Of all records, at most. */
+  /** The maximum total size of the records. */
   readonly bytes: number;
   readonly largestBytes: number;
 }
@@ -209,13 +210,16 @@ export class HashStore {
     this.deps = deps;
   }
 
-  /** The hash whose first record is `partition.found`. */
+  /** Returns the hash whose first record is `partition.found`. */
   found(key: Uint8Array): StoredHash {
     const { partition } = this.deps;
     return new StoredHash(partition, key, partition.found);
   }
 
-  /** A draft of what the key has now, or of a new hash. @param steps as `stepsFor` tells */
+  /**
+   * Returns a draft of the key's current hash, or of a new one.
+   * @param steps The result of `stepsFor`.
+   */
   draft(key: Uint8Array, before: StoredHash | undefined, steps: number): HashDraft {
     const { partition } = this.deps;
     const bucketBytes = bucketBytesFor(partition.table.layout, before?.head?.home ?? key);
@@ -227,12 +231,15 @@ export class HashStore {
     );
   }
 
-  /** Whether it is written in the forms of cluster version 5. One that is beyond what there was before says so itself. */
+  /**
+   * Returns whether the hash is written in the formats of cluster version 5. A hash that exceeds the earlier size limit
+   * implies them.
+   */
   private hasAnySize(hash: StoredHash | undefined): boolean {
     return this.deps.cap.knowsCollections || (hash?.valueBytes ?? 0) > LIMITS.maxValueBytes;
   }
 
-  /** What `rename` writes, at most, of the collection whose first record is `partition.found`. */
+  /** Returns the most that `rename` writes for the collection whose first record is `partition.found`. */
   renamingBytes(from: Uint8Array, to: Uint8Array): number {
     const { valueBytes } = this.deps.partition.found;
     const { records, head } = this.found(from);
@@ -244,7 +251,10 @@ export class HashStore {
     );
   }
 
-  /** Writes the first record at `location` under another key, and of a large collection its signpost. @param bytes as `renamingBytes` tells; there is room for them */
+  /**
+   * Rewrites the first record at `location` under another key, and writes the signpost of a large collection.
+   * @param bytes The result of `renamingBytes`. There must be space for that many bytes.
+   */
   rename(location: Location, key: Uint8Array, version: number, bytes: number): void {
     const { partition, commands, placement, values } = this.deps;
     const view = new RecordView();
@@ -274,9 +284,9 @@ export class HashStore {
   }
 
   /**
-   * Sees to it that the draft can be written, with `nowMs` for what is over. Undefined if what it was made of is not there any more: it had to go to make
-   * room.
-   * @throws DcacheError VALUE_TOO_LARGE, STORE_FULL
+   * Frees enough space to write the draft, using `nowMs` for expiry. Returns undefined if the hash that the draft is
+   * based on had to be evicted to free space.
+   * @throws DcacheError VALUE_TOO_LARGE or STORE_FULL.
    */
   makeSpace(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft, nowMs: number): HashPlan | undefined {
     const { partition, room } = this.deps;
@@ -295,7 +305,7 @@ export class HashStore {
     return (before === undefined ? location === 0 : isThere) ? plan : undefined;
   }
 
-  /** Writes a draft as planned. It has fields. */
+  /** Writes a non-empty draft as planned. */
   write(
     key: Uint8Array,
     before: StoredHash | undefined,
@@ -347,7 +357,7 @@ export class HashStore {
     this.put(RECORD_HASH_HEAD, key, before, encodeHashHead(head), version, storedBytes, of);
   }
 
-  /** Returns by how much the records of buckets take more now. */
+  /** Returns the growth in the size of the bucket records. */
   private putPiece(records: BucketRecords, number: number, value: Uint8Array): number {
     const { partition, commands, placement } = this.deps;
     const { home, run } = records;
@@ -362,7 +372,7 @@ export class HashStore {
     return size - (old === 0 ? 0 : oldBytes);
   }
 
-  /** It ends with the head before. Returns what it took. */
+  /** Marks the piece for removal together with the previous head. Returns its size. */
   private endPiece(records: BucketRecords, number: number): number {
     const location = records.find(number);
     if (location === 0) return 0;
@@ -371,7 +381,10 @@ export class HashStore {
     return sizeBytes;
   }
 
-  /** The first record, in place of the one before and of what has ended with it. @param storedBytes of the buckets */
+  /**
+   * Writes the first record, replacing the previous one and the records removed with it.
+   * @param storedBytes The stored size of the buckets.
+   */
   private put(
     kind: typeof RECORD_HASH | typeof RECORD_HASH_HEAD,
     key: Uint8Array,
@@ -430,7 +443,10 @@ export class HashStore {
   }
 }
 
-/** Numbers and values of the records of a bucket. @param isListed the head says that it has pieces */
+/**
+ * Returns the numbers and values of a bucket's records.
+ * @param isListed Whether the head lists the bucket's pieces.
+ */
 function recordsOf(
   bucket: number,
   fields: Uint8Array,
@@ -446,12 +462,12 @@ function recordsOf(
   return isListed ? cut : [[numberOf(bucket), encodePieceCount(pieces)], ...cut];
 }
 
-/** The most that the first record of a large hash says, but for the pairs. */
+/** The maximum size of the head value of a large hash, excluding the pairs. */
 const HEAD_BYTES = HEAD_VALUE_BYTES + 3 * 5;
-/** Of a bucket of several records, at most. */
+/** The maximum size of the pair for a multi-record bucket. */
 const PAIR_BYTES = 6;
 
-/** By how much the store has to grow for a draft, about. */
+/** Returns approximately how much the store must grow for a draft. */
 function growthOf(key: Uint8Array, before: StoredHash | undefined, draft: HashDraft): number {
   const fieldBytes = draft.valueBytes - (before?.valueBytes ?? 0);
   const buckets = draft.buckets - (before?.buckets ?? 0);

@@ -1,9 +1,11 @@
 /**
- * What is left of large collections that have ended (docs/internals/replication.md, I26). In the step in which a head ends, a record of remains is written that says
- * what it said. Buckets are cleared in steps from then on, and that record last. No key leads to them, and their run is never given again.
+ * This module frees deleted large collections lazily (docs/internals/replication.md, I26). The step that deletes a head
+ * also writes a lazy-free record with the head's contents. The buckets are then removed incrementally, and that record
+ * last. No key leads to them, and their run is never reused.
  *
- * How far the clearing has come is no part of the log of ecc mode: the record counts as expired, so the next primary comes upon it, and begins anew. A
- * stand-in has segments fetched one by one (`wantedElsewhere`), and takes all of the run out of each.
+ * In ecc mode the progress is not logged. The record counts as expired, so the next primary finds it and starts over.
+ * An acting primary has the segments fetched one by one (`wantedElsewhere`), and removes all of the run's records from
+ * each.
  */
 import { decodeHeadValue } from '../segments/fragments.js';
 import { type Location, locationAt, segmentOf } from '../segments/layout.js';
@@ -15,21 +17,21 @@ import { HEADS } from '../segments/segment.js';
 import { BucketRecords, pieceCountIn, SIGNPOST } from './bucket-records.js';
 import { decodeHashHead } from './hash-head.js';
 
-/** The end of what nobody may find, and only waits to be cleared away. */
+/** The expiry time of a record that must not be found and only awaits removal. */
 const LONG_OVER_MS = 1;
-/** What it takes to clear a record, counted as budgets are: in bytes that are moved. */
+/** The cost of removing one record, in the unit of budgets: bytes moved. */
 const RECORD_COST_BYTES = 256;
 const NO_REFS = new RecordRefs();
 
 interface Clearing {
-  /** Of the record of remains, wherever cleaning moves it. */
+  /** The tag of the lazy-free record, which stays valid when cleaning moves the record. */
   readonly tag: number;
   readonly run: number;
-  /** Those below are gone. */
+  /** The buckets below this number have been removed. */
   bucket: number;
-  /** Number of a segment without which it cannot go on; 0: none. */
+  /** The number of a segment that is needed to continue, or 0 if none. */
   awaited: number;
-  /** What the record says, once it has been read. */
+  /** The decoded record, once it has been read. */
   records?: BucketRecords;
 }
 
@@ -39,9 +41,9 @@ export class LazyFree {
   private readonly placement: Placement;
   private readonly view = new RecordView();
   private readonly refs = new RecordRefs();
-  /** By run, the oldest first. */
+  /** The clearings by run, oldest first. */
   private readonly clearings = new Map<number, Clearing>();
-  /** What is left of the budget of the step that is under way. */
+  /** The remaining budget of the current step. */
   private budget = 0;
 
   constructor(store: PartitionStore, commands: LocationCommands, placement: Placement) {
@@ -50,7 +52,7 @@ export class LazyFree {
     this.placement = placement;
   }
 
-  /** Part of the replicated state in raft mode. */
+  /** The progress, which is part of the replicated state in raft mode. */
   get position(): readonly number[] {
     return [...this.clearings.values()].flatMap(({ tag, run, bucket }) => [tag, run, bucket]);
   }
@@ -63,25 +65,28 @@ export class LazyFree {
     }
   }
 
-  /** Whether `step` would get on. */
+  /** Whether `step` would make progress. */
   get isDue(): boolean {
     for (const clearing of this.clearings.values()) if (!this.waits(clearing)) return true;
     return false;
   }
 
-  /** Number of a segment whose bytes are elsewhere, and which is needed to go on; 0: none. */
+  /** The number of a non-local segment that is needed to continue, or 0 if there is none. */
   get wantedElsewhere(): number {
     for (const clearing of this.clearings.values()) if (this.waits(clearing)) return clearing.awaited;
     return 0;
   }
 
-  /** Whether the remains of the head in `view` can be written under the memory cap. */
+  /** Returns whether the lazy-free record for the head in `view` can be written within the memory limit. */
   hasPlaceFor(view: RecordView): boolean {
     const size = sizeFor(view);
     return this.placement.availableBytes('write') >= size || this.placement.canPlace('move', size);
   }
 
-  /** Writes the remains of the head in `view`, which ends in the same step. They may take what is kept free for cleaning, since they free much more. */
+  /**
+   * Writes the lazy-free record for the head in `view`, which is deleted in the same step. It may use the space
+   * reserved for cleaning, because it frees much more.
+   */
   leave(tag: number, view: RecordView): void {
     const { placement } = this;
     const [key, value, size] = [view.key().slice(), view.value().slice(), sizeFor(view)];
@@ -92,13 +97,13 @@ export class LazyFree {
     this.commands.put(to, tag, NO_REFS);
   }
 
-  /** Somebody has come upon the remains in `view`. */
+  /** Registers the lazy-free record in `view`, which a caller has encountered. */
   note(tag: number, view: RecordView): void {
     const run = decodeHeadValue(view).version;
     if (!this.clearings.has(run)) this.clearings.set(run, { tag, run, bucket: 0, awaited: 0 });
   }
 
-  /** Clears for about `budgetBytes`. Returns the bytes that are dead now. */
+  /** Removes records for about `budgetBytes`. Returns the number of bytes that have become dead. */
   step(budgetBytes: number): number {
     if (this.clearings.size === 0) return 0;
     const before = this.store.table.liveBytes;
@@ -135,7 +140,10 @@ export class LazyFree {
     this.clearings.delete(clearing.run);
   }
 
-  /** Lists these records for removal, as far as they still are. False, and none is listed, if one is elsewhere. */
+  /**
+   * Lists those of the records that still exist for removal. If one is not available locally, lists none and returns
+   * false.
+   */
   private list(clearing: Clearing, records: BucketRecords, numbers: readonly number[]): boolean {
     if (!numbers.every((number) => this.isHere(clearing, records.tagOf(number)))) return false;
     for (const number of numbers) {
@@ -146,7 +154,10 @@ export class LazyFree {
     return true;
   }
 
-  /** Location of the record of remains, described in `view`. 0: it is awaited, or was lost, and the clearing with it. */
+  /**
+   * Returns the location of the lazy-free record and reads it into `view`. Returns 0 if its segment is awaited, or if
+   * it was lost, which cancels the clearing.
+   */
   private findRecord(clearing: Clearing): Location {
     const { store, view } = this;
     const { tag, run } = clearing;
@@ -159,7 +170,7 @@ export class LazyFree {
     return 0;
   }
 
-  /** Whether all records with that tag can be read. If not, the clearing waits. */
+  /** Returns whether all records with that tag are readable. If not, the clearing waits. */
   private isHere(clearing: Clearing, tag: number): boolean {
     const { store } = this;
     for (let location = store.index.first(tag); location !== 0; location = store.index.next(tag)) {
@@ -170,7 +181,10 @@ export class LazyFree {
     return true;
   }
 
-  /** Buckets lie anywhere, and the segment may be dropped again at once. What says that there are pieces stays for its turn. */
+  /**
+   * Clears all of the collection's buckets in a fetched segment, because buckets are scattered and the segment may be
+   * dropped again immediately. Records that list pieces are left until their turn.
+   */
   private clearFetched(clearing: Clearing): void {
     const { store, view } = this;
     const segment = store.table.maybe(clearing.awaited);

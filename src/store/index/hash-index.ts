@@ -1,28 +1,32 @@
 /**
- * The index of a store: from a key's tag to the locations of the records that have it. It knows tags and locations only;
- * whoever looks up compares keys in the segments. About 9.5 bytes an entry, at most 12 in a bucket of some pages.
+ * This module is the store's index, which maps a key's tag to the locations of the records with that tag. It knows only
+ * tags and locations; the caller compares keys in the segments. An entry takes about 9.5 bytes, and at most 12 in a
+ * bucket of several pages.
  *
- * Extendible hashing (Fagin et al., 1979) over the highest bits of the tag chooses a bucket; buckets grow a page at a time
- * and split at 16 pages. The longest pause of an insert is one pass over one bucket, about 8,000 entries. Buckets lie in tag
- * order, so the index is one sorted list of (tag, location) whatever its history: scan and state hash rely on that.
+ * Extendible hashing (Fagin et al., 1979) on the highest bits of the tag chooses a bucket. Buckets grow one page at a
+ * time and split at 16 pages. The longest pause of an insert is one pass over one bucket, about 8,000 entries. Buckets
+ * are in tag order, so the index is one sorted list of (tag, location) whatever its history; scans and the state hash
+ * rely on that.
  */
 import { assert } from '../../base/assert.js';
 import { IndexBucket, IndexPages, SLOTS_PER_PAGE } from './index-bucket.js';
 
 const SPLIT_PAGES = 16;
-/** Two buckets are joined when both together need at most half of what makes one split. */
+/** Two buckets are merged when together they need at most half of the size at which one splits. */
 const JOIN_ENTRIES = (SPLIT_PAGES / 2) * SLOTS_PER_PAGE * 0.7;
-/** Beyond this depth buckets only grow: tags that agree in so many bits are no accident of size. */
+/** Beyond this depth buckets only grow, because tags that agree in so many bits are not a result of size alone. */
 const MAX_DEPTH = 20;
 const SIGN = 0x80000000;
-/** Estimates for what V8 keeps a bucket and a directory entry; all else is counted exactly. */
+/** Estimates of V8's memory per bucket and per directory entry. Everything else is counted exactly. */
 const BUCKET_OBJECT_BYTES = 240;
 const DIRECTORY_ENTRY_BYTES = 8;
 
-/** Where a removal begins. */
+/** The lowest tag, at which a removal starts. */
 export const FIRST_TAG = -(2 ** 31);
 
-/** Position between entries in (tag, location) order. Reused by its owner; valid until the index changes. */
+/**
+ * A position between entries in (tag, location) order. Its owner reuses it, and it is valid until the index changes.
+ */
 export class IndexCursor {
   tag = 0;
   location = 0;
@@ -36,7 +40,7 @@ export class HashIndex {
   private bucketCount = 1;
   /** At least 1, so that the shift below stays under 32. */
   private directoryDepth = 1;
-  /** 2^directoryDepth entries in tag order; a bucket of depth d stands in 2^(directoryDepth - d) neighbouring ones. */
+  /** 2^directoryDepth entries in tag order. A bucket of depth d occupies 2^(directoryDepth - d) adjacent entries. */
   private directory: IndexBucket[];
   private foundBucket: IndexBucket;
 
@@ -50,21 +54,24 @@ export class HashIndex {
     return this.entryCount;
   }
 
-  /** Bytes held: pages exactly, bucket objects by estimate. */
+  /** The bytes held, with pages counted exactly and bucket objects estimated. */
   get heldBytes(): number {
     return (
       this.pages.heldBytes + this.bucketCount * BUCKET_OBJECT_BYTES + this.directory.length * DIRECTORY_ENTRY_BYTES
     );
   }
 
-  /** Location of the first entry with `tag`, 0 if none. Go on with {@link next}. */
+  /** Returns the location of the first entry with `tag`, or 0 if there is none. Continue with {@link next}. */
   first(tag: number): number {
     const bucket = this.bucketOf(tag);
     this.foundBucket = bucket;
     return bucket.find(tag);
   }
 
-  /** Location of the entry after the one just returned, 0 if it has another tag. The index has not changed since. */
+  /**
+   * Returns the location of the entry after the one just returned, or 0 if it has another tag. The index must not have
+   * changed in between.
+   */
   next(tag: number): number {
     return this.foundBucket.findNext(tag);
   }
@@ -73,7 +80,7 @@ export class HashIndex {
     return this.bucketOf(tag).slotOf(tag, location) >= 0;
   }
 
-  /** Adds an entry that is not there. */
+  /** Adds an entry, which must not exist yet. */
   insert(tag: number, location: number): void {
     let bucket = this.bucketOf(tag);
     if (bucket.isFull) {
@@ -85,7 +92,7 @@ export class HashIndex {
     this.entryCount++;
   }
 
-  /** Takes out an entry that is there. */
+  /** Removes an entry, which must exist. */
   remove(tag: number, location: number): void {
     const bucket = this.bucketOf(tag);
     const slot = bucket.slotOf(tag, location);
@@ -95,7 +102,7 @@ export class HashIndex {
     if (bucket.depth > 0 && bucket.pageCount <= SPLIT_PAGES / 4) this.maybeJoin(tag, bucket);
   }
 
-  /** Gives an entry that is there another location. */
+  /** Changes the location of an existing entry. */
   replace(tag: number, from: number, to: number): void {
     const bucket = this.bucketOf(tag);
     const slot = bucket.slotOf(tag, from);
@@ -105,14 +112,14 @@ export class HashIndex {
     bucket.insert(tag, to);
   }
 
-  /** Puts `cursor` on the first entry with a tag of at least `tag`. False if there is none. */
+  /** Moves `cursor` to the first entry with a tag of at least `tag`. Returns false if there is none. */
   seek(cursor: IndexCursor, tag: number): boolean {
     cursor.bucketAt = this.firstDirectoryEntry(tag);
     cursor.slot = this.bucketOf(tag).lowerBound(tag);
     return this.settle(cursor);
   }
 
-  /** Moves `cursor` to the next entry. False at the end. */
+  /** Moves `cursor` to the next entry. Returns false at the end. */
   advance(cursor: IndexCursor): boolean {
     cursor.slot++;
     return this.settle(cursor);
@@ -151,7 +158,10 @@ export class HashIndex {
     if (bucket.pageCount < SPLIT_PAGES || bucket.depth >= MAX_DEPTH || !this.split(bucket)) bucket.grow();
   }
 
-  /** Replaces a bucket by two of the next depth. False, and nothing done, if all entries would fall to one of them. */
+  /**
+   * Replaces a bucket with two of the next depth. Returns false and does nothing if all entries would go to one of
+   * them.
+   */
   private split(bucket: IndexBucket): boolean {
     const entries = this.pages.scratch(bucket.count * 2);
     const end = bucket.copyEntries(entries, 0);
@@ -200,7 +210,10 @@ export class HashIndex {
   }
 }
 
-/** First word in `entries[0..end)` whose tag, as an unsigned number in tag order, has `bit` set. */
+/**
+ * Returns the index of the first word in `entries[0..end)` whose tag, as an unsigned number in tag order, has `bit`
+ * set.
+ */
 function lowerBoundOfBit(entries: Int32Array, end: number, bit: number): number {
   let low = 0;
   let high = end >>> 1;

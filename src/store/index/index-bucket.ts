@@ -1,34 +1,38 @@
 /**
- * One bucket of the hash index: a sorted open-addressing table over some pages, which holds all entries whose tags agree
- * in their highest `depth` bits.
+ * This module implements one bucket of the hash index: a sorted open-addressing table over several pages, which holds
+ * all entries whose tags agree in their highest `depth` bits.
  *
- * An entry's home slot is proportional to its tag, collisions move to the right, and entries keep the order of (tag,
- * location): linear probing with Robin Hood order and a monotone hash. So a look-up stops at the first larger tag, growing by
- * one page is one pass over the bucket, a scan walks slots, and the order of entries does not depend on how far the table
- * has grown. Homes end a little before the last slot; a run that reaches the end appends a page that homes do not use.
+ * An entry's home slot is proportional to its tag, collisions move to the right, and entries stay in (tag, location)
+ * order. This is linear probing with Robin Hood order and a monotone hash. A lookup therefore stops at the first larger
+ * tag, growing by one page is one pass over the bucket, a scan walks the slots, and the order of entries does not
+ * depend on how far the table has grown. The home slots end shortly before the last slot; a run that reaches the end
+ * appends a page that has no home slots.
  *
- * Invariants: the slots from an entry's home to the entry are full; location 0 marks an empty slot.
+ * Invariants: the slots from an entry's home to the entry are full, and location 0 marks an empty slot.
  */
 import { assert } from '../../base/assert.js';
 
-/** Entries a home slot at most: one page more is taken beyond. */
+/** The maximum load factor of the home slots. Beyond it, the bucket grows by one page. */
 const MAX_LOAD = 0.87;
-/** A page is given back when the pages left would be filled to this at most. */
+/** A page is released when the load factor of the remaining pages would be at most this. */
 const SHRINK_LOAD = 0.7;
-/** Slots after the last home, for the run that ends there: an overflow of 48 at this load is a matter of one in 10^5. */
+/**
+ * The slots after the last home slot, for the run that ends there. At this load, an overflow of 48 has a probability of
+ * one in 10^5.
+ */
 const TAIL_SLOTS = 48;
 const SIGN = 0x80000000;
 
 export class IndexBucket implements PageOwner {
-  /** Highest bits of the tag that all entries share. */
+  /** The number of high tag bits that all entries share. */
   readonly depth: number;
   count = 0;
-  /** Slot that the last `find` or `findNext` stopped at. */
+  /** The slot at which the last `find` or `findNext` stopped. */
   private cursor = 0;
   private readonly storage: IndexPages;
   private readonly pages: number[] = [];
   private homeSlots = 0;
-  /** homeSlots / 2^32, exact. */
+  /** Exactly homeSlots / 2^32. */
   private scale = 0;
 
   constructor(storage: IndexPages, depth: number) {
@@ -55,20 +59,20 @@ export class IndexBucket implements PageOwner {
     this.pages[this.pages.indexOf(from)] = to;
   }
 
-  /** Location in `slot`, 0 if empty or past the end. */
+  /** Returns the location in `slot`, or 0 if the slot is empty or past the end. */
   locationAt(slot: number): number {
     const page = this.pages[slot >>> 9];
     if (page === undefined) return 0;
     return this.storage.chunkOf(page)[this.storage.startOf(page) + ((slot & 511) << 1) + 1] ?? 0;
   }
 
-  /** Tag in `slot`, which is not empty. */
+  /** Returns the tag in `slot`, which must not be empty. */
   tagAt(slot: number): number {
     const page = this.pages[slot >>> 9] ?? 0;
     return this.storage.chunkOf(page)[this.storage.startOf(page) + ((slot & 511) << 1)] ?? 0;
   }
 
-  /** Location of the first entry with `tag`, whose slot is then in `cursor`; 0 if there is none. */
+  /** Returns the location of the first entry with `tag` and sets `cursor` to its slot. Returns 0 if there is none. */
   find(tag: number): number {
     let slot = this.homeOf(tag);
     for (;;) {
@@ -87,28 +91,31 @@ export class IndexBucket implements PageOwner {
     }
   }
 
-  /** Location of the entry after `cursor` if it has this tag, and moves there; else 0. */
+  /** Advances `cursor` and returns that entry's location if it has this tag, otherwise 0. */
   findNext(tag: number): number {
     const slot = ++this.cursor;
     const location = this.locationAt(slot);
     return location !== 0 && this.tagAt(slot) === tag ? location : 0;
   }
 
-  /** Slot of exactly this entry, or -1. */
+  /** Returns the slot of exactly this entry, or -1. */
   slotOf(tag: number, location: number): number {
     let found = this.find(tag);
     while (found !== location && found !== 0) found = this.findNext(tag);
     return found === 0 ? -1 : this.cursor;
   }
 
-  /** Slot of the first entry whose tag is at least `tag`; empty slots may have to be skipped from there. */
+  /**
+   * Returns the slot of the first entry whose tag is at least `tag`. The caller may have to skip empty slots from
+   * there.
+   */
   lowerBound(tag: number): number {
     let slot = this.homeOf(tag);
     while (this.locationAt(slot) !== 0 && this.tagAt(slot) < tag) slot++;
     return slot;
   }
 
-  /** Adds an entry that is not there. The caller has made sure that the bucket is not full. */
+  /** Adds an entry that does not exist yet. The caller must ensure that the bucket is not full. */
   insert(tag: number, location: number): void {
     this.count++;
     let slot = this.homeOf(tag);
@@ -140,7 +147,7 @@ export class IndexBucket implements PageOwner {
     }
   }
 
-  /** Puts another location in `slot`. True if the order of entries still holds. */
+  /** Replaces the location in `slot` if that is sure to preserve the order of entries, and returns whether it did. */
   replaceAt(slot: number, tag: number, location: number): boolean {
     const before = slot > 0 && this.locationAt(slot - 1) !== 0 && this.tagAt(slot - 1) === tag;
     const after = this.locationAt(slot + 1) !== 0 && this.tagAt(slot + 1) === tag;
@@ -149,7 +156,7 @@ export class IndexBucket implements PageOwner {
     return true;
   }
 
-  /** Takes the entry in `slot` out and closes the gap. */
+  /** Removes the entry in `slot` and closes the gap. */
   removeAt(slot: number): void {
     this.count--;
     let gap = slot;
@@ -167,12 +174,15 @@ export class IndexBucket implements PageOwner {
       this.dropPage();
   }
 
-  /** Spreads the entries over one page more. */
+  /** Redistributes the entries over one more page. */
   grow(): void {
     this.spread(this.homePages + 1);
   }
 
-  /** Copies (tag, location) pairs in order to `target` from word `at`; returns the word after the last. */
+  /**
+   * Copies the (tag, location) pairs in order to `target`, starting at word `at`. Returns the index after the last
+   * word.
+   */
   copyEntries(target: Int32Array, at: number): number {
     let cursor = at;
     for (const page of this.pages) {
@@ -189,7 +199,7 @@ export class IndexBucket implements PageOwner {
     return cursor;
   }
 
-  /** Fills the empty bucket with ordered pairs from `source[start..end)`, taking the pages that they need. */
+  /** Fills the empty bucket with the ordered pairs in `source[start..end)`, allocating the pages that they need. */
   fill(source: Int32Array, start: number, end: number): void {
     this.count = (end - start) >>> 1;
     const wanted = Math.max(1, Math.ceil((this.count / MAX_LOAD + TAIL_SLOTS) / SLOTS_PER_PAGE));
@@ -205,7 +215,7 @@ export class IndexBucket implements PageOwner {
     }
   }
 
-  /** Gives all pages back; the bucket is not used again. */
+  /** Releases all pages. The bucket must not be used again. */
   dispose(): void {
     while (this.pages.length > 0) this.dropPage();
   }
@@ -222,7 +232,7 @@ export class IndexBucket implements PageOwner {
     this.fill(entries, 0, end);
   }
 
-  /** Pages that homes use; the others, at the end, hold a run that ran over. */
+  /** The number of pages that home slots use. The pages after them hold an overflowing run. */
   private get homePages(): number {
     return (this.homeSlots + TAIL_SLOTS) / SLOTS_PER_PAGE;
   }
@@ -258,33 +268,37 @@ export class IndexBucket implements PageOwner {
 export const SLOTS_PER_PAGE = 512;
 const WORDS_PER_PAGE = SLOTS_PER_PAGE * 2;
 const PAGES_PER_CHUNK = 64;
-/** The first chunk grows by this part of itself, at least a page. */
+/** The first chunk grows by this share of its size, and by at least one page. */
 const FIRST_CHUNK_GROWTH = 1 / 4;
-/** It is replaced once a chunk of this part of its size would do. */
+/** The first chunk is replaced once a chunk of this share of its size would suffice. */
 const FIRST_CHUNK_SHRINK = 0.6;
 
-/** The size in pages of a first chunk that holds `pages`. */
+/** Returns the size in pages of a first chunk that holds `pages`. */
 function withSpareCapacity(pages: number): number {
   return Math.min(PAGES_PER_CHUNK, pages + Math.max(1, Math.floor(pages * FIRST_CHUNK_GROWTH)));
 }
 
 /**
- * Space for what an insert moves about, shared by all indexes of a process, of which each would need it for a moment only. As large
- * as the largest bucket that ever split, 128 KiB at usual sizes; counted to no store.
+ * Scratch space for the entries that an insert moves. All indexes of a process share it, since each needs it only
+ * briefly. It is as large as the largest bucket that has ever split, 128 KiB at usual sizes, and is not charged to any
+ * store.
  */
 let sharedScratch = new Int32Array(0);
 
-/** Whoever holds pages is told when one of them moves. */
+/** The owner of pages, which is notified when one of them moves. */
 interface PageOwner {
   pageMoved(from: number, to: number): void;
 }
 
 /**
- * Pages of the hash index: 512 slots of (tag, location), 4 KiB. Pages are numbered densely: freeing one moves the last page
- * into its place, so the index gives memory back whatever the order of deletions.
+ * Allocates the pages of the hash index, each with 512 slots of (tag, location) in 4 KiB. Pages are numbered densely:
+ * freeing one moves the last page into its position, so the index releases memory whatever the order of deletions.
  */
 export class IndexPages {
-  /** All but the first have 64 pages; the first grows to that step by step, so that a small store holds little more than it needs. */
+  /**
+   * Every chunk but the first has 64 pages. The first grows to that size gradually, so that a small store holds little
+   * more than it needs.
+   */
   private readonly chunks: Int32Array[] = [];
   private readonly owners: PageOwner[] = [];
 
@@ -292,20 +306,23 @@ export class IndexPages {
     return this.owners.length;
   }
 
-  /** Bytes of all chunks, free pages included. */
+  /** The size of all chunks, including free pages. */
   get heldBytes(): number {
     let bytes = 0;
     for (const chunk of this.chunks) bytes += chunk.byteLength;
     return bytes;
   }
 
-  /** Space for `words` words, shared by all indexes: valid until somebody asks again. One allocation a growth is too many. */
+  /**
+   * Returns scratch space for `words` words, which all indexes share and which is valid until the next call. Allocating
+   * on every growth would be too expensive.
+   */
   scratch(words: number): Int32Array {
     if (sharedScratch.length < words) sharedScratch = new Int32Array(Math.ceil(words / 4096) * 4096);
     return sharedScratch;
   }
 
-  /** Takes a page and clears it. */
+  /** Allocates a zeroed page. */
   allocate(owner: PageOwner): number {
     const page = this.owners.length;
     const chunk = this.chunks[page >>> 6];
@@ -335,7 +352,10 @@ export class IndexPages {
     this.maybeShrink();
   }
 
-  /** Half a chunk of free pages stays, so that an index whose size swings around a boundary does not allocate each time. */
+  /**
+   * Keeps half a chunk of free pages, so that an index whose size oscillates around a boundary does not allocate each
+   * time.
+   */
   private maybeShrink(): void {
     const { chunks, pageCount } = this;
     if (chunks.length > 1) {
@@ -347,14 +367,14 @@ export class IndexPages {
     if (first !== undefined && words <= first.length * FIRST_CHUNK_SHRINK) chunks[0] = first.slice(0, words);
   }
 
-  /** Words of the chunk that holds `page`; valid until a page is allocated or freed. */
+  /** Returns the words of the chunk that holds `page`. They are valid until a page is allocated or freed. */
   chunkOf(page: number): Int32Array {
     const chunk = this.chunks[page >>> 6];
     if (chunk === undefined) assert(false, 'an index page lies in a chunk');
     return chunk;
   }
 
-  /** Where the words of `page` begin in its chunk. */
+  /** Returns the offset of the words of `page` in its chunk. */
   startOf(page: number): number {
     return (page & (PAGES_PER_CHUNK - 1)) * WORDS_PER_PAGE;
   }

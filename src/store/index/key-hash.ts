@@ -1,26 +1,27 @@
 /**
- * The tag of a key: HalfSipHash-1-3 (Aumasson and Bernstein, "SipHash: a fast short-input PRF", and its 32-bit variant)
- * under 64 secret bits of the cluster, so that nobody outside can choose keys that collide. A tag is a signed 32-bit
- * integer, which V8 keeps out of the heap; "tag order" is its numeric order.
+ * This module computes the tag of a key with HalfSipHash-1-3 (Aumasson and Bernstein, "SipHash: a fast short-input
+ * PRF", and its 32-bit variant). The hash is keyed with 64 secret bits of the cluster, so that an attacker cannot
+ * choose colliding keys. A tag is a signed 32-bit integer, which V8 keeps off the heap; "tag order" is its numeric
+ * order.
  */
 
-/** 64 bits, the same on every node of a cluster and fixed for its life. */
+/** A 64-bit seed, which is the same on every node of a cluster and never changes. */
 export interface HashSeed {
   readonly low: number;
   readonly high: number;
 }
 
 export interface KeyHash {
-  /** Tag of a record that is looked up by the key in `bytes[start..end)`. */
+  /** Returns the tag of a record that is looked up by the key in `bytes[start..end)`. */
   keyTag(bytes: Uint8Array, start: number, end: number): number;
-  /** Tag of fragment `number` of the value that `keyTag`'s key took at `version`. */
+  /** Returns the tag of fragment `number` of the value that the key with `keyTag` received at `version`. */
   fragmentTag(keyTag: number, version: number, number: number): number;
 }
 
 export class SipKeyHash implements KeyHash {
   private readonly low: number;
   private readonly high: number;
-  /** What the tag of a fragment is made of. */
+  /** The hash input for the tag of a fragment. */
   private readonly input = new Uint8Array(16);
   private readonly fields = new DataView(this.input.buffer);
 
@@ -89,7 +90,7 @@ function halfSipHash13(bytes: Uint8Array, start: number, end: number, low: numbe
   }
 }
 
-/** The seed of a cluster, from the random id that it was founded with. */
+/** Derives a cluster's seed from the random id that it was founded with. */
 export function seedOfCluster(clusterId: string): HashSeed {
   const text = Uint8Array.from(clusterId, (letter) => letter.charCodeAt(0));
   return {

@@ -1,6 +1,7 @@
 /**
- * The keys that a long script deletes in the end, as they stand in the log of raft mode: one run of bytes, so that nobody makes an object for each of
- * them in one turn, and replicas can delete them over several (docs/internals/raft.md).
+ * This module encodes the final deletes of a long script for the log of raft mode. They are one run of bytes, so that
+ * no event-loop iteration has to create an object per key, and replicas can spread the deletes over several iterations
+ * (docs/internals/raft.md).
  *
  *   deletes := (length(varint) key)*
  */
@@ -9,7 +10,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { ALWAYS, type KeyRequest } from '../requests.js';
 import type { KvStore } from '../store.js';
 
-/** The same requests, of which plain deletes at the end are `lastDeletes`. Keys are copied. */
+/** Splits the trailing plain deletes off the requests into `lastDeletes`, copying their keys. */
 export function withLastDeletes(all: readonly KeyRequest[]): {
   readonly requests: readonly KeyRequest[];
   readonly lastDeletes?: Uint8Array;
@@ -23,20 +24,23 @@ export function withLastDeletes(all: readonly KeyRequest[]): {
   return { requests: all.slice(0, first), lastDeletes: writer.written() };
 }
 
-/** Those of one entry, while they are carried out. */
+/** The final deletes of one entry while they are being executed. */
 export class LastDeletes {
   private readonly bytes: Uint8Array;
   private readonly reader: ByteReader;
-  /** A bit for each of the keys that were left when somebody first asked. */
+  /** A filter with a bit set for each key that remained at the first lookup. */
   private filter: Uint8Array | undefined;
 
-  /** @param bytes borrowed for as long as this is in use */
+  /** @param bytes The encoded deletes, which are borrowed for as long as this object is used. */
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
     this.reader = new ByteReader(bytes);
   }
 
-  /** Deletes the next `count`. Returns whether some are left. @throws MalformedBytes */
+  /**
+   * Deletes the next `count` keys. Returns whether any remain.
+   * @throws MalformedBytes
+   */
   execute(store: KvStore, count: number): boolean {
     const { reader } = this;
     for (let left = count; left > 0 && reader.remaining > 0; left--)
@@ -44,7 +48,7 @@ export class LastDeletes {
     return reader.remaining > 0;
   }
 
-  /** False: the key is certainly none of those that are left. */
+  /** Returns false if the key is certainly not among the remaining deletes. */
   mayHave(key: Uint8Array): boolean {
     this.filter ??= filterOf(this.bytes.subarray(this.bytes.length - this.reader.remaining));
     const bit = bitOf(key, 0, key.length);
@@ -52,10 +56,13 @@ export class LastDeletes {
   }
 }
 
-/** Of 200,000 keys, one in eighty others shares its bit with one. */
+/** The size of the filter. With 200,000 keys, the false positive rate is one in eighty. */
 const FILTER_BITS = 2 ** 24;
 
-/** Without a view of each key, or a Set: either would take several turns' time. */
+/**
+ * Builds the filter without a view per key or a Set, either of which would take the time of several event-loop
+ * iterations.
+ */
 function filterOf(deletes: Uint8Array): Uint8Array {
   const filter = new Uint8Array(FILTER_BITS / 8);
   for (let at = 0; at < deletes.length;) {
@@ -71,7 +78,7 @@ function filterOf(deletes: Uint8Array): Uint8Array {
   return filter;
 }
 
-/** By FNV-1a. */
+/** Returns the filter bit of a key, using FNV-1a. */
 function bitOf(bytes: Uint8Array, from: number, to: number): number {
   let hash = 0x811c9dc5;
   for (let at = from; at < to; at++) hash = Math.imul(hash ^ (bytes[at] ?? 0), 0x01000193);

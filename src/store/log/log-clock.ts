@@ -1,8 +1,10 @@
 /**
- * The time of a log, by which keys expire, as the node that decides its writes keeps it (docs/internals/replication.md, I34).
+ * This module keeps the log time, by which keys expire, at the node that decides the log's writes
+ * (docs/internals/replication.md, I34).
  *
- * The log time never goes back and never stands still. Once the wall clock has been set back, the log time is therefore ahead of it by
- * the clock offset, which converts between the absolute times of clients and the expiry times in records.
+ * The log time never goes back and never stands still. Once the wall clock has been set back, the log time is therefore
+ * ahead of it by the clock offset, which converts between the absolute times of clients and the expiry times in
+ * records.
  */
 import type { SegmentStore } from '../segments/segment-store.js';
 

@@ -1,17 +1,18 @@
 /**
- * Writes as they stand in the log of raft mode. A large value is several of them: its pieces in order, one a log entry, which nobody
- * sees; then the write that it belongs to, which is decided, and makes the value visible, when it is applied. So no entry is
- * large, and small writes go on in between.
+ * This module defines the writes in the log of raft mode. A large value takes several of them: first its pieces in
+ * order, one per log entry and invisible to readers, and then the write that it belongs to, which is decided when it is
+ * applied and makes the value visible. No entry is therefore large, and small writes proceed in between.
  *
- * A piece that does not follow the one before it is not taken: its proposer sends it again. A finish whose pieces are not all there
+ * A piece that does not follow its predecessor is ignored, and its proposer resends it. A finish with missing pieces
  * does nothing.
  *
- * An upload is named by a number that its proposer does not use twice. All of one are of one term: when an entry of a later term is
- * applied, what is unfinished is dropped, since nothing of it can follow. A leader that gives one up says so (`drop`).
+ * An upload is identified by a number that its proposer never reuses. All entries of an upload have the same term. When
+ * an entry of a later term is applied, unfinished uploads are dropped, because none of them can continue. A leader that
+ * abandons an upload logs a `drop`.
  */
 import type { Rejection, WriteRequest } from '../requests.js';
 
-/** Requests with a value. */
+/** The requests that carry a value. */
 export type ValueWrite = Extract<WriteRequest, { type: 'set' | 'append' | 'overwrite' }>;
 
 export type LoggedWrite =
@@ -20,16 +21,18 @@ export type LoggedWrite =
       readonly type: 'piece';
       readonly upload: number;
       readonly key: Uint8Array;
-      /** Of the whole value, for which there has to be room. */
+      /** The size of the whole value, for which there must be space. */
       readonly totalBytes: number;
-      /** Where in the value the piece begins. */
+      /** The offset of the piece in the value. */
       readonly at: number;
       readonly bytes: Uint8Array;
     }
-  /** `write` has an empty value; it takes that of the upload. */
+  /** `write` has an empty value and takes its value from the upload. */
   | { readonly type: 'finish'; readonly upload: number; readonly totalBytes: number; readonly write: ValueWrite }
   | { readonly type: 'drop'; readonly upload: number }
-  /** The value of the key, if it still has that version, as it is to be stored: nobody notices but the memory (repacking.ts). */
+  /**
+   * Replaces the stored form of the key's value if it still has that version. Only memory usage changes (repacking.ts).
+   */
   | {
       readonly type: 'repack';
       readonly key: Uint8Array;
@@ -38,7 +41,7 @@ export type LoggedWrite =
       readonly isPacked: boolean;
     };
 
-/** Bytes of key and value, as requestBytes has them. */
+/** Returns the bytes of key and value, counted as requestBytes does. */
 export function loggedKeyAndValueBytes(write: Exclude<LoggedWrite, WriteRequest>): number {
   switch (write.type) {
     case 'piece':
@@ -52,7 +55,7 @@ export function loggedKeyAndValueBytes(write: Exclude<LoggedWrite, WriteRequest>
   }
 }
 
-/** A finish without its pieces: they were dropped before it was decided. */
+/** The rejection of a finish whose pieces were dropped before it was decided. */
 export const UPLOAD_GONE: Rejection = {
   type: 'rejected',
   code: 'OVERLOADED',

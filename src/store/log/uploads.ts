@@ -1,10 +1,10 @@
 /**
- * Large values on their way into a segment store through the log of raft mode, by the number of their uploads. Their pieces lie in the
- * store as fragments without a head, so the memory cap counts them and a snapshot has them; here is what else it takes to
- * go on with them. Part of the replicated state.
+ * This module tracks, by upload number, the large values that are entering a segment store through the log of raft
+ * mode. Their pieces are stored as fragments without a head, so they count towards the memory limit and are included in
+ * snapshots. This module holds the remaining state needed to continue them, and is part of the replicated state.
  *
- * An upload that cannot be stored is remembered as refused until it is finished or dropped, so that its finish is answered alike
- * everywhere.
+ * An upload that cannot be stored is remembered as refused until it is finished or dropped, so that its finish gets the
+ * same reply on every replica.
  */
 import type { Fnv32 } from '../../base/fnv.js';
 import { DcacheError } from '../../base/errors.js';
@@ -23,7 +23,7 @@ export type UploadState =
 export class Uploads {
   private readonly states = new Map<number, UploadState>();
 
-  /** In the order in which they began. Borrowed. */
+  /** Returns the uploads in the order in which they began. They are borrowed. */
   list(): readonly UploadState[] {
     return [...this.states.values()];
   }
@@ -41,7 +41,10 @@ export class Uploads {
     }
   }
 
-  /** Undefined when the piece is in the store, or does not follow the one before it. */
+  /**
+   * Adds a piece, or returns a rejection. Returns undefined if the piece was stored, or does not follow its
+   * predecessor.
+   */
   add(store: SegmentStore, { upload, key, totalBytes, at, bytes }: Logged<'piece'>): Rejection | undefined {
     const known = this.states.get(upload);
     if (known !== undefined && 'refusal' in known) return known.refusal;
@@ -81,7 +84,7 @@ export class Uploads {
     for (const upload of [...this.states.keys()]) this.drop(store, upload);
   }
 
-  /** The store has been replaced by an empty one. */
+  /** Refuses all uploads because the store has been replaced by an empty one. */
   onEmptied(): void {
     for (const upload of this.states.keys()) this.refuse(upload, UPLOAD_GONE);
   }

@@ -1,14 +1,15 @@
 /**
- * A batch of writes as the data of one log entry: the unit in which the router proposes and the store applies.
+ * This module encodes a batch of writes as the data of one log entry. A batch is the unit that the router proposes and
+ * the store applies.
  *
  *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset rules count(varint) mark(varint)* count(varint) write*
  *   offset  := clockOffsetMs(varint) in format 5; earlier formats have none, and mean 0
- *   rules   := 0(1 byte) | (1 | 2)(1 byte) maxBytes(varint, 0: no cap) policy(1 byte)        2: `knowsCollections`
+ *   rules   := 0(1 byte) | (1 | 2)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)        2: `knowsCollections`
  *   write   := kind(1 byte) fields
  *
- * `timeMs` is the proposing leader's clock; time to live counts from it (docs/internals/raft.md). An empty batch only
- * moves the time on. The leader's memory rules are in a batch when the store has others. The format is on disk: a change
- * takes a new format number.
+ * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only
+ * advances the time. A batch includes the leader's memory rules when the store's differ. The format is stored on disk,
+ * so any change needs a new format number.
  */
 import { ENTRY_KIND } from '../../base/entry-kind.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
@@ -18,37 +19,39 @@ import type { EvictionPolicy, MemoryRules } from '../reclaim/memory-cap.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 import { requestBytes } from '../requests.js';
 
-/** Written only with a clock offset, which needs cluster version 7. */
+/** The newest format. It is written only with a clock offset, which needs cluster version 7. */
 const FORMAT = 5;
 const WITHOUT_OFFSET = 4;
-/** What format 3 can say is still written in it: nodes of cluster version 1 read no other. */
+/**
+ * Batches that format 3 can express are still written in it, because nodes of cluster version 1 read no later format.
+ */
 const BEFORE_VERSION_2 = 3;
-/** Format 2 has no pieces of large values; what it has is the same. */
+/** The oldest readable format. Format 2 has no pieces of large values, and is otherwise the same. */
 const OLDEST_FORMAT = 2;
 
-/** Beside those of the commands (commands/). */
+/** The write kinds in addition to those of the commands (commands/). */
 const KIND = { piece: 7, finish: 8, drop: 9, repack: 18 } as const;
 const POLICY = { noeviction: 0, lru: 1, ttl: 2 } as const;
-/** From cluster version 4 on. */
+/** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
-/** From cluster version 5 on. */
+/** The marker of rules with `knowsCollections`, from cluster version 5 on. */
 const KNOWS_COLLECTIONS = 2;
 
 export interface WriteBatch {
   readonly timeMs: number;
   /** How far `timeMs` is ahead of the leader's wall clock (log-clock.ts); left out if it is 0. */
   readonly clockOffsetMs?: number;
-  /** In force from this batch on; undefined: those before. */
+  /** The memory rules in force from this batch on, or undefined if they are unchanged. */
   readonly memoryRules: MemoryRules | undefined;
-  /** What the leader's `takeReadMarks` gave: signed 32-bit integers. */
+  /** The result of the leader's `takeReadMarks`, as signed 32-bit integers. */
   readonly readMarks: readonly number[];
   readonly writes: readonly LoggedWrite[];
 }
 
-/** Most bytes that one write adds to a batch beyond its key and value. */
+/** The most bytes that one write adds to a batch beyond its key and value. */
 export const WRITE_OVERHEAD_BYTES = 48;
 
-/** An entry of the caller's own; the writes' buffers are copied. */
+/** Encodes a batch into an entry that the caller owns. The writes' buffers are copied. */
 export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   let size = 48 + 5 * batch.readMarks.length;
   for (const write of batch.writes) size += loggedBytes(write);
@@ -66,7 +69,10 @@ export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   return (size - writer.length) * 16 < size ? writer.finishView() : writer.finish();
 }
 
-/** Throws MalformedBytes. Keys and values are views into `bytes`, which must not change as long as they are in use. */
+/**
+ * Decodes a batch. Keys and values are views into `bytes`, which must not change while they are in use. Throws
+ * MalformedBytes on invalid input.
+ */
 export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   const reader = new ByteReader(bytes);
   if (reader.uint8() !== ENTRY_KIND.writes) throw new MalformedBytes('not a write batch');

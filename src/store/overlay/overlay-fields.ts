@@ -1,6 +1,6 @@
 /**
- * A collection in a draft: the fields that have been read or changed, over those that are stored. However often a field changes, it is written once, and
- * nothing is read of the others.
+ * This module represents a collection in an overlay: the fields that have been read or changed, layered over the stored
+ * ones. A field is written once however often it changes, and other fields are never read.
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
@@ -10,7 +10,7 @@ import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields
 import { encodeAny, encodeValues, pageIn, pageOf, valuesIn } from '../hashes/hash-answers.js';
 import type { HashChange, FieldQuery, OpenCollectionCache } from '../requests.js';
 
-/** A collection as the store has it. */
+/** A collection as it is stored. */
 export interface StoredFields {
   readonly key: Uint8Array;
   readonly fieldCount: number;
@@ -21,21 +21,21 @@ export interface StoredFields {
 
 interface KnownField {
   readonly name: Uint8Array;
-  /** Undefined: there is no such field. */
+  /** Undefined if the field does not exist. */
   readonly stored: Uint8Array | undefined;
   value: Uint8Array | undefined;
 }
 
 export class OverlayFields implements ChangedFields, OpenCollectionCache {
   readonly of: Collection;
-  /** Undefined: it has begun in the draft. */
+  /** The stored collection, or undefined if the collection was created in the overlay. */
   readonly stored: StoredFields | undefined;
   fieldCount: number;
   valueBytes: number;
-  /** Fields that were set or removed, each as often as that happened. */
+  /** The number of times that a field was set or removed. */
   changeCount = 0;
   opened: unknown;
-  /** By name, in Latin-1; new ones in the order in which they were set. */
+  /** The fields by name in Latin-1. New fields are in insertion order. */
   private readonly known = new Map<string, KnownField>();
 
   constructor(of: Collection, stored?: StoredFields) {
@@ -65,13 +65,13 @@ export class OverlayFields implements ChangedFields, OpenCollectionCache {
     return true;
   }
 
-  /** Reads those that are not known yet, with one question. */
+  /** Prefetches the fields that are not known yet, with one query. */
   readAhead(names: readonly Uint8Array[]): void {
     if (names.length > 1 && this.stored !== undefined)
       this.read(names.filter((name) => !this.known.has(toLatin1(name))));
   }
 
-  /** As the store would (hashes/hash-answers.ts). */
+  /** Answers a field query as the store would (hashes/hash-answers.ts). */
   answer(question: FieldQuery): Uint8Array | null {
     if (question.type !== 'fields') return this.answerAboutMany(question);
     this.readAhead(question.names);
@@ -100,14 +100,14 @@ export class OverlayFields implements ChangedFields, OpenCollectionCache {
     }
   }
 
-  /** A new one with the same fields. */
+  /** Returns a new collection with the same fields. */
   copy(): OverlayFields {
     const copy = new OverlayFields(this.of);
     for (const field of fieldsIn(this.answer({ type: 'all', of: this.of }) ?? EMPTY_BYTES)) copy.set(field);
     return copy;
   }
 
-  /** What does the same to the stored one, or makes a new one. */
+  /** Returns the changes that bring the stored collection to this state, or that create a new one. */
   changes(): readonly HashChange[] {
     const { of } = this;
     const fields: Field[] = [];

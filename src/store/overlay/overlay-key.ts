@@ -1,4 +1,7 @@
-/** One key of a draft: what it was, and what it is now. Commands about strings are decided on it as they are on a store (commands/). */
+/**
+ * This module represents one key of an overlay, with its original and its current state. String commands execute on it
+ * as they do on a store (commands/).
+ */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
@@ -19,29 +22,34 @@ import {
 } from '../requests.js';
 import { OverlayFields } from './overlay-fields.js';
 
-/** What the keys have now. */
+/** Reads the current state of a stored key. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
 
 export class OverlayKey implements ValueKeys {
   readonly seen: SeenKey;
   readonly timeMs: number;
-  /** A draft has only wall-clock times: it reads and writes the store as a client does. */
+  /** An overlay has only wall-clock times, because it reads and writes the store as a client does. */
   readonly clockOffsetMs = 0;
-  /** A number: the length of the stored string, which nobody has read yet. Undefined: the key does not exist. */
+  /**
+   * The key's content. A number is the length of a stored string that has not been read yet, and undefined means that
+   * the key does not exist.
+   */
   content: Uint8Array | number | OverlayFields | undefined;
-  /** Infinity: never. */
+  /** The expiry time, or Infinity if the key never expires. */
   expiresAtMs = Infinity;
-  /** A write was asked for, whether it has changed something or not. */
+  /** Whether a write was requested, even if it changed nothing. */
   isWritten = false;
-  /** What was stored under the key is not there any more. */
+  /** Whether the stored value has been replaced or deleted. */
   isReplaced = false;
-  /** The store has it, though its time is over. */
+  /** Whether the store still has the key although it has expired. */
   readonly isOver: boolean;
-  /** The one write that the last script has asked for, where that says in few bytes what has become of a string. */
+  /** The last script's only write, if it describes the change to a string compactly. */
   private onlyWrite: KeyRequest | undefined;
-  /** Number of that script. */
+  /** The number of the script that made `onlyWrite`. */
   private writtenBy = 0;
-  /** What the scripts before it have made of a string: each value takes a version, as clients of the library count them. */
+  /**
+   * The writes of earlier scripts to a string. Each value gets its own version, as users of the client library expect.
+   */
   private earlier: KeyRequest[] | undefined;
   private readonly read: ReadKey;
 
@@ -71,7 +79,7 @@ export class OverlayKey implements ValueKeys {
           });
   }
 
-  /** Undefined: it has no collection. */
+  /** The key's collection, or undefined if it has none. */
   get fields(): OverlayFields | undefined {
     return this.content instanceof OverlayFields ? this.content : undefined;
   }
@@ -99,7 +107,7 @@ export class OverlayKey implements ValueKeys {
         : content.length;
   }
 
-  /** Of a string. Nobody writes to its bytes. */
+  /** Returns the value of a string. Its bytes must not be modified. */
   value(): Uint8Array {
     if (typeof this.content === 'number') {
       this.checkSize();
@@ -117,7 +125,10 @@ export class OverlayKey implements ValueKeys {
     return this.value();
   }
 
-  /** Before all of it is read: nobody else is served meanwhile. @throws DcacheError VALUE_TOO_LARGE */
+  /**
+   * Checks the size before the whole value is read, because no other request is served meanwhile.
+   * @throws DcacheError VALUE_TOO_LARGE
+   */
   checkSize(): void {
     const most = LIMITS.maxTransactionBytes;
     if (this.valueBytes <= most) return;
@@ -125,7 +136,7 @@ export class OverlayKey implements ValueKeys {
     throw new DcacheError('VALUE_TOO_LARGE', `${told}, and scripts are limited to values of ${most}`);
   }
 
-  /** What is written here has no version yet. */
+  /** Returns the key's state. A value written in the overlay has no version of its own yet. */
   find(): Present | undefined {
     return this.content === undefined ? undefined : { version: this.seen.version, expiresAtMs: this.expiresAtMs };
   }
@@ -164,7 +175,10 @@ export class OverlayKey implements ValueKeys {
     throw new DcacheError('INTERNAL', 'values come to a draft whole');
   }
 
-  /** @param script its number in the draft. @param short the write, if it does the same at any time */
+  /**
+   * @param script The script's number in the overlay.
+   * @param short The write itself, if its effect does not depend on when it runs.
+   */
   beginWrite(script: number, short?: KeyRequest): void {
     const isNext = script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array;
     if (isNext) (this.earlier ??= []).push(...this.ownWrites(false));
@@ -173,7 +187,10 @@ export class OverlayKey implements ValueKeys {
     this.writtenBy = script;
   }
 
-  /** What makes the key what it is now, once stored collections have their fields and their names. @param isClean the store has nothing under it then */
+  /**
+   * Returns the writes that bring the key to its current state, after stored collections have been edited and renamed.
+   * @param isClean Whether the store has nothing under the key at that point.
+   */
   lastWrites(isClean: boolean): readonly KeyRequest[] {
     const own = this.ownWrites(isClean);
     return this.earlier === undefined || this.fields !== undefined ? own : [...this.earlier, ...own];

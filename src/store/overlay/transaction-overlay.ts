@@ -1,6 +1,7 @@
 /**
- * Some keys as a script or a transaction sees them: requests are tried out by the rules of the store (commands/), and change nothing there. What has come
- * of them all is told at the end, as requests that do the same to keys which are still as they were seen. Each field is written once.
+ * This module presents keys as a script or transaction sees them. Requests execute on the overlay by the store's rules
+ * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
+ * effect on keys that are still as they were seen. Each field is written once.
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
@@ -32,20 +33,24 @@ const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
 
 export class TransactionOverlay {
   private keys = new Map<string, OverlayKey>();
-  /** That was asked for last: a command asks for its key several times, with the same bytes. */
+  /** The most recently requested key. A command requests its key several times with the same bytes. */
   private last: { readonly key: Uint8Array; readonly drafted: OverlayKey } | undefined;
-  /** Of stored collections, in their order. */
+  /** The renames of stored collections, in order. */
   private renames: KeyRequest[] = [];
   private read = READ_NOTHING;
   private nowMs = 0;
   private script = 0;
-  /** Of a long script: keys that it has deleted without finding them, of which nothing more is kept. */
+  /** The keys that a long script deleted without finding them. Nothing else is kept about them. */
   private absent: LargeMap<true> | undefined;
-  /** Keys that were there when they were looked at. */
+  /** The number of keys that existed when they were accessed. */
   foundKeys = 0;
   private knowsCollections = false;
 
-  /** Begins anew. @param nowMs the time for all that follows. @param knowsCollections as the store's `MemoryRules` say */
+  /**
+   * Resets the overlay.
+   * @param nowMs The time for all subsequent requests.
+   * @param knowsCollections The value in the store's `MemoryRules`.
+   */
   begin(read: ReadKey, nowMs: number, knowsCollections = false): void {
     this.keys = new Map();
     this.last = undefined;
@@ -56,12 +61,15 @@ export class TransactionOverlay {
     this.knowsCollections = knowsCollections;
   }
 
-  /** What follows is of another request than what came before. */
+  /** Marks the start of another client request. */
   nextScript(): void {
     this.script++;
   }
 
-  /** Bytes of request and reply are shared with the draft: nobody writes to them. @throws DcacheError for a whole value that is too large, or a key that cannot be stored and would get one */
+  /**
+   * Executes a request. The bytes of request and reply are shared with the overlay and must not be modified.
+   * @throws DcacheError if a whole value is too large, or a key that cannot be stored would get a value.
+   */
   execute(request: KeyRequest): KeyReply {
     if (request.type === 'delete' && request.returnOld !== true && this.staysAbsent(request.key))
       return { type: 'delete', deleted: false };
@@ -78,23 +86,26 @@ export class TransactionOverlay {
     }
   }
 
-  /** Keys that have been looked at, as they were before anything was done. */
+  /** The keys that have been accessed, in their original state. */
   get seen(): readonly SeenKey[] {
     return [...this.keys.values()].map(({ seen }) => seen);
   }
 
-  /** The same, as they are now. */
+  /** Yields the keys that have been accessed, in their current state. */
   *knownKeys(): Generator<{ readonly key: Uint8Array; readonly exists: boolean }, void> {
     for (const { seen, content } of this.keys.values()) yield { key: seen.key, exists: content !== undefined };
   }
 
-  /** Whether the key is still as somebody has seen it, by what has been done here as well. */
+  /** Returns whether the key is still as a client saw it, taking the overlay's changes into account. */
   isUnchanged({ key, version, expiresAtMs }: SeenKey): boolean {
     const { seen, hasChanged } = this.keyOf(key);
     return !hasChanged && seen.version === version && seen.expiresAtMs === expiresAtMs;
   }
 
-  /** All that has been done. Stored collections change under the keys that they had, where it can be told beforehand what that needs and costs. */
+  /**
+   * Returns all changes as requests. Stored collections are changed under their original keys, where the needs and cost
+   * of the change can be determined in advance.
+   */
   changes(): readonly KeyRequest[] {
     const turns = this.changesTimeSliced(Infinity);
     for (;;) {
@@ -103,7 +114,7 @@ export class TransactionOverlay {
     }
   }
 
-  /** The same, with a pause after so many keys each time. */
+  /** Like `changes`, but yields after every `keysATurn` keys. */
   *changesTimeSliced(keysATurn: number): Generator<undefined, readonly KeyRequest[]> {
     const edits: KeyRequest[] = [];
     const last: KeyRequest[] = [];
@@ -123,7 +134,7 @@ export class TransactionOverlay {
     return edits.concat(this.renames, last, deletes);
   }
 
-  /** For a long script, whose keys somebody watches (`hasSeen`). */
+  /** Reduces the state kept for a long script, whose keys are watched by the caller (`hasSeen`). */
   keepLittle(): void {
     this.absent = new LargeMap();
   }
@@ -133,7 +144,10 @@ export class TransactionOverlay {
     return this.keys.has(name) || this.absent?.has(name) === true;
   }
 
-  /** As `seen`, but for those of which it makes no difference whether they end in the last moment: they were missing, or are deleted. */
+  /**
+   * Like `seen`, but omits the keys whose removal at the last moment would make no difference, because they were
+   * missing or are deleted.
+   */
   get dependedOn(): readonly SeenKey[] {
     const seen: SeenKey[] = [];
     for (const key of this.keys.values()) {

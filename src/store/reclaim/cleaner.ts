@@ -1,14 +1,16 @@
 /**
- * Log-structured cleaning (Rumble, Kejriwal, Ousterhout, "Log-structured memory for DRAM-based storage", FAST 2014): takes the
- * sealed segment with the largest share of dead bytes, moves its live records to the open segment for moves, releases
- * it. Works in slices whose size follows the writes, as long as less than a certain share of what is written is live or the
- * cap is near; so there is no pause, and no work while there is nothing to gain.
+ * This module implements log-structured cleaning (Rumble, Kejriwal, Ousterhout, "Log-structured memory for DRAM-based
+ * storage", FAST 2014). It takes the sealed segment with the largest share of dead bytes, moves its live records to the
+ * open segment for moves, and releases it. It works in slices proportional to the writes, as long as the live share of
+ * the written bytes is below a target or the memory limit is near. There is therefore no pause, and no work while there
+ * is nothing to gain.
  *
- * A segment whose bytes are elsewhere is left alone, in ecc mode, until they are back; `wantedElsewhere` says for which that is
- * worth it. There, what is cleaned is also held against its checksum, before its records are copied and before its bytes go to
- * the others: a bit that has flipped must not live on in a copy, nor reach a parity shard.
+ * In ecc mode, a segment whose bytes are not local is skipped until they are fetched; `wantedElsewhere` names the one
+ * that is worth fetching. A segment is also verified against its checksum there, before its records are copied and
+ * before its bytes are sent to the other members. A flipped bit must neither survive in a copy nor reach a parity
+ * shard.
  *
- * I1: a record that is moved is the newest of its key, because only the newest is live when this runs.
+ * I1: a moved record is the newest of its key, because only the newest is live when this runs.
  */
 import { locationAt } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
@@ -19,26 +21,35 @@ import { RecordView } from '../segments/record.js';
 import { type Head, HEADS, type Segment } from '../segments/segment.js';
 
 /**
- * The share of live bytes that cleaning works for in raft mode, and near the memory limit. Under uniform overwriting each byte is then
- * written four times. Replicas of raft mode decide by it, so it is a part of the log format.
+ * The live share that cleaning aims for in raft mode, and near the memory limit. Under uniform overwriting, each byte
+ * is then written four times. Replicas in raft mode decide by it, so it is part of the log format.
  */
 const DENSE = 0.88;
-/** The same in ecc mode while there are writes. Dead bytes and their parity then add less than a fifth to the live data. */
+/**
+ * The target live share in ecc mode while there are writes. Dead bytes and their parity then add less than a fifth to
+ * the live data.
+ */
 const DENSE_WHILE_BUSY = 0.85;
-/** The same in ecc mode once writes have paused. */
+/** The target live share in ecc mode once writes have paused. */
 const DENSE_AT_REST = 0.93;
 /** A small store may be this sparse while there are writes, which halves its moves and costs little memory. */
 const SMALL_STORE_DENSE = 0.75;
-/** The least and the most that a small store leaves dead, in largest segments. With less it would move a record for each write. */
+/**
+ * The minimum and maximum dead bytes of a small store, in units of the largest segment. With less, it would move a
+ * record for each write.
+ */
 const SMALL_STORE_DEAD_SEGMENTS = { least: 3 / 16, most: 2 };
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
 const GAP_SHARE = 1 / 64;
-/** A segment with a smaller share of dead bytes is not worth the moves. The gap at its end is none: it would come again. */
+/**
+ * A segment with a smaller share of dead bytes is not worth the moves. The gap at its end does not count as dead,
+ * because it would recur.
+ */
 const MIN_DEAD_SHARE = 1 / 32;
-/** What looking at a record costs, counted in bytes moved. */
+/** The cost of examining a record, in bytes moved. */
 const LOOK_COST_BYTES = 8;
 const MOVE_COST_BYTES = 32;
-/** What releasing a segment costs for each of its bytes in ecc mode: they are checked, and go to the others. */
+/** The cost per byte of releasing a segment in ecc mode, where its bytes are verified and sent to the other members. */
 const RELEASE_COST = 1 / 4;
 
 export class Cleaner {
@@ -48,14 +59,16 @@ export class Cleaner {
   private readonly placement: Placement;
   private readonly finishesAtRest: boolean;
   private readonly view = new RecordView();
-  /** Segment under work, by number and serial; 0 for none. */
+  /** The segment being cleaned, by number and serial; 0 for none. */
   private victimNumber = 0;
   private victimSerial = 0;
-  /** Records of the victim before this offset have been moved. */
+  /** The victim's records before this offset have been moved. */
   private offset = 0;
   private movedBytesTotal = 0;
 
-  /** @param finishesAtRest while there are writes it leaves more dead bytes than it would; `stepInOne` goes on from there */
+  /**
+   * @param finishesAtRest Whether to tolerate more dead bytes while there are writes, leaving the rest to `stepInOne`.
+   */
   constructor(
     store: PartitionStore,
     commands: LocationCommands,
@@ -70,12 +83,12 @@ export class Cleaner {
     this.placement = placement;
   }
 
-  /** Bytes of records moved since the store began: the price of cleaning. */
+  /** The bytes of records moved since the store was created, which is the cost of cleaning. */
   get movedBytes(): number {
     return this.movedBytesTotal;
   }
 
-  /** Where the cleaner stands: part of the replicated state. */
+  /** The cleaner's progress, which is part of the replicated state. */
   get position(): readonly number[] {
     return [this.victimNumber, this.victimSerial, this.offset, this.movedBytesTotal];
   }
@@ -84,7 +97,7 @@ export class Cleaner {
     [this.victimNumber = 0, this.victimSerial = 0, this.offset = 0, this.movedBytesTotal = 0] = position;
   }
 
-  /** Works for about `budgetBytes` of moves, if there is need. False if there was less to do. */
+  /** Moves about `budgetBytes` if cleaning is needed. Returns false if there was less to do. */
   step(budgetBytes: number): boolean {
     let budget = budgetBytes;
     while (budget > 0 && this.isWantedNow && this.cap.mayClean) {
@@ -96,7 +109,9 @@ export class Cleaner {
     return budget <= 0;
   }
 
-  /** As `step`, in one segment, when nobody writes. False if there is nothing to do. */
+  /**
+   * Like `step`, but within one segment, for use while there are no writes. Returns false if there is nothing to do.
+   */
   stepInOne(budgetBytes: number): boolean {
     const isWanted = this.isWanted || this.isSparserThan(DENSE_AT_REST);
     return this.cap.mayClean && isWanted && this.relieve(budgetBytes, MIN_DEAD_SHARE);
@@ -120,9 +135,10 @@ export class Cleaner {
   }
 
   /**
-   * Cleans for about `budgetBytes` of moves, whatever the need, if a segment has at least `minDeadShare` of dead bytes. False if
-   * none has, or there is no room to move to.
-   * @param isForRoomBelow only what takes no less than the highest segment, which may then move down (`compact`).
+   * Cleans for about `budgetBytes` of moves, regardless of need, if a segment has at least `minDeadShare` dead bytes.
+   * Returns false if none has, or there is no space to move to.
+   * @param isForRoomBelow Whether to clean only segments at least as large as the highest one, which can then move down
+   *   (`compact`).
    */
   relieve(budgetBytes: number, minDeadShare: number, isForRoomBelow = false): boolean {
     const leastBytes = isForRoomBelow ? (this.highestSealed?.sizeBytes ?? 0) : 0;
@@ -131,9 +147,9 @@ export class Cleaner {
   }
 
   /**
-   * Empties the segment with the highest number into lower ones, about `budgetBytes` a call, though nothing in it be dead. When all
-   * positions of a group do so, they use the same few stripes, and parity memory comes back (docs/internals/replication.md). False if
-   * every number below is in use.
+   * Empties the highest-numbered segment into lower ones, about `budgetBytes` per call, even if nothing in it is dead.
+   * When all positions of a group do this, they use the same few stripes and parity memory is freed
+   * (docs/internals/replication.md). Returns false if every lower number is in use.
    */
   compact(budgetBytes: number): boolean {
     const current = this.currentVictim(Infinity);
@@ -151,7 +167,9 @@ export class Cleaner {
     return false;
   }
 
-  /** Number of the segment that `compact` would empty next if its bytes were here, where that frees memory; 0: none. */
+  /**
+   * The number of the non-local segment that `compact` would empty next, provided that this frees memory; otherwise 0.
+   */
   get compactsElsewhere(): number {
     const { table } = this.store;
     if (table.droppedCount === 0) return 0;
@@ -163,7 +181,10 @@ export class Cleaner {
     return 0;
   }
 
-  /** Moves everything out of sealed segment `number`, if it is here, and releases it. False if that is not to be done now. */
+  /**
+   * Moves everything out of sealed segment `number`, if it is local, and releases it. Returns false if that cannot be
+   * done now.
+   */
   empty(number: number): boolean {
     const segment = this.store.table.maybe(number);
     if (segment?.isCleanable !== true || !this.store.isIntact(segment)) return false;
@@ -172,8 +193,9 @@ export class Cleaner {
   }
 
   /**
-   * Moves what lives in an open segment to one of half its size at most, if such a number is free. All members keep room free for what an
-   * open segment may grow to: a store that has shrunk would hold it for ever. False if there is none.
+   * Moves the live records of an open segment to one of at most half its size, if such a number is free. All members
+   * reserve memory for the full size of an open segment, which a store that has shrunk would otherwise hold forever.
+   * Returns false if there is no such segment.
    */
   vacateOpen(budgetBytes: number): boolean {
     const { table } = this.store;
@@ -200,13 +222,16 @@ export class Cleaner {
     return lowest !== 0 && lowest < number && this.cap.mayOpen(table.layout.sizeBytes(lowest), true);
   }
 
-  /** Cleans one segment to its end, whatever the need. False if there is none worth it, or no room to move to. */
+  /**
+   * Cleans one segment completely, regardless of need. Returns false if none is worth it, or there is no space to move
+   * to.
+   */
   cleanOne(): boolean {
     const victim = this.currentVictim();
     return victim !== undefined && this.clean(victim, Infinity) >= 0;
   }
 
-  /** Whether there is need while there are writes. */
+  /** Whether cleaning is needed while writes are arriving. */
   private get isWantedNow(): boolean {
     if (!this.finishesAtRest) return this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
@@ -224,7 +249,9 @@ export class Cleaner {
     return this.store.table.liveBytes < this.store.table.writtenBytes * liveShare;
   }
 
-  /** Number of the segment that would be cleaned next if its bytes were here; 0: none, or nothing is to be cleaned now. */
+  /**
+   * The number of the non-local segment that would be cleaned next, or 0 if there is none or no cleaning is needed now.
+   */
   get wantedElsewhere(): number {
     if (this.store.table.droppedCount === 0 || !this.cap.mayClean || !this.isWanted) return 0;
     const number = this.worstElsewhere(MIN_DEAD_SHARE);
@@ -233,7 +260,7 @@ export class Cleaner {
     return here === undefined || deadShare(this.store.table.get(number)) > deadShare(here) ? number : 0;
   }
 
-  /** Of the segments whose bytes are elsewhere, the one with most dead bytes, if they are at least `minDeadShare` of it; 0: none. */
+  /** Returns the non-local segment with the most dead bytes, if their share is at least `minDeadShare`; otherwise 0. */
   worstElsewhere(minDeadShare: number): number {
     return this.worst(({ state, isRaw }) => state === 'sealed' && !isRaw, minDeadShare)?.number ?? 0;
   }
@@ -284,7 +311,10 @@ export class Cleaner {
     return worst;
   }
 
-  /** Moves records until `budget` is spent or the victim is released; what was spent, or -1 if there is no room or the victim is damaged. */
+  /**
+   * Moves records until `budget` is spent or the victim is released. Returns the amount spent, or -1 if there is no
+   * space or the victim is corrupt.
+   */
   private clean(victim: Segment, budget: number): number {
     const view = this.view;
     let spent = MOVE_COST_BYTES;
@@ -310,9 +340,10 @@ export class Cleaner {
   }
 
   /**
-   * Moves one live record, described in `view`. False if there is no room.
-   * @param preferred `write`: it is as good as new, and goes where new ones go, if that takes no memory that moves may not have
-   * @param spentReads by how much its count of reads falls. In raft mode a move always resets the count.
+   * Moves the live record described by `view`. Returns false if there is no space.
+   * @param preferred With `write`, the record counts as new and goes to the write head, unless that needs memory that
+   *   moves may not use.
+   * @param spentReads The amount by which its read count decreases. In raft mode a move always resets the count.
    */
   moveRecord(from: Segment, offset: number, view: RecordView, preferred: Head = 'move', spentReads = 0): boolean {
     const size = view.sizeBytes;

@@ -1,21 +1,27 @@
 /**
- * Makes room under the memory cap by ending values that are still good.
+ * This module frees memory under the memory limit by evicting unexpired values.
  *
- * `lru` is CLOCK over the log: segments are taken in the order of their age; a record that was touched since it was written
- * moves to the open segment and loses its mark, another one ends (compare Segcache, NSDI 2021). One bit a record, whole
- * segments come free, and what was read again stays. A value of many records is in use while its first one is touched or young, which is
- * written anew with each change; segments with more of that than may be moved are passed over. Collections without a time to live stay where they
- * are as long as any sealed segment has something else (lasting-segments.ts). In ecc mode reads are counted, and records that were never
- * read leave earlier than others (probation.ts).
+ * `lru` is CLOCK over the log. Segments are taken in order of age. A record that was touched since it was written moves
+ * to the open segment and loses its mark, and any other record is evicted (compare Segcache, NSDI 2021). This costs one
+ * bit per record, frees whole segments, and keeps what was read again. A multi-record value is in use while its first
+ * record, which every change rewrites, is touched or young; segments with more such records than may be moved are
+ * skipped. Collections without a TTL stay in place as long as any sealed segment has something else
+ * (lasting-segments.ts). In ecc mode reads are counted, and records that were never read are evicted earlier than
+ * others (probation.ts).
  *
  * `ttl` evicts the records that ttl-victims.ts chooses.
  *
- * In ecc mode bytes may be elsewhere, and a stand-in must not end what is newest because that alone is here. Which segment is next is decided
- * over all of them; if its bytes are elsewhere nothing is ended, `wantedElsewhere` names it, and `evictFrom` empties it once it has been
- * fetched. A release frees memory at a stand-in only where nobody else is left in its parity shard (`MemoryCap.frees`). Another segment is
- * emptied all the same, but one at a time: the next segment takes its stripe, and adds no shard. While there is such a stripe, other
- * partitions have to make room; if they cannot (`isLastResort`), it is the oldest of those that do free something.
- * A fragment goes without its head, if that is elsewhere: the value then does not exist, and its other parts go when their turn comes.
+ * In ecc mode a segment's bytes may not be local, and an acting primary must not evict the newest values merely because
+ * only those are. The next segment is therefore chosen among all segments. If it is not local, nothing is evicted,
+ * `wantedElsewhere` names it, and `evictFrom` empties it once it has been fetched.
+ *
+ * At an acting primary, a release frees memory only if no other segment remains in its parity shard
+ * (`MemoryCap.frees`). Other segments are still emptied, but one at a time: the next segment reuses the stripe and adds
+ * no shard. While there is such a stripe, other partitions have to free memory. If they cannot (`isLastResort`), the
+ * oldest segment whose release does free memory is chosen.
+ *
+ * A fragment whose head is not local is evicted without it. The value then no longer exists, and its other parts are
+ * evicted when their segments come up.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Cleaner } from './cleaner.js';
@@ -42,18 +48,21 @@ import { isColder } from '../segments/segment-table.js';
 import { TtlVictims } from './ttl-victims.js';
 import type { Values } from '../segments/values.js';
 
-/** Touched records spared in one call before the next one goes all the same: the bound of a pause. */
+/** The bytes of touched records that one call spares before it evicts the next one anyway. This bounds the pause. */
 const MAX_SPARED_BYTES = 256 * 1024;
-/** Segments that one call passes over, at most: twice as many as the largest value fills. */
+/** The maximum number of segments that one call skips: twice as many as the largest value fills. */
 const MAX_PASSED = (2 * LIMITS.maxValueBytes) / STANDARD_LAYOUT.largestBytes;
-/** Bytes that were ended in a segment which is to be passed over. */
+/** The result, in place of the evicted bytes, for a segment that must be skipped because it is in use. */
 const IN_USE = -1;
-/** The same of one that has nothing left but collections that last. */
+/** The corresponding result for a segment that holds only collections without a TTL. */
 const LASTS = -2;
-/** To find that out counts as ending this part of it, so that budgets bound it too. */
+/**
+ * Finding that a segment holds only such collections counts as evicting this share of it, so that budgets limit that
+ * work too.
+ */
 const LOOKED_THROUGH_SHARE = 1 / 16;
 const NO_NUMBERS: ReadonlySet<number> = new Set();
-/** A segment of which values have been ended by `ttl` is emptied if they made up at least this part of it. */
+/** A segment from which `ttl` has evicted values is emptied if they made up at least this share of it. */
 const WORTH_EMPTYING_SHARE = 1 / 8;
 
 export interface EvictorDeps {
@@ -66,12 +75,12 @@ export interface EvictorDeps {
   readonly partialDeletes: PartialDeletes;
 }
 
-/** How much was moved out of the way in one call, or since a segment was begun. */
+/** The bytes that were moved instead of evicted, in one call or since a segment was started. */
 interface Spared {
   touched: number;
   headless: number;
   kept: number;
-  /** Segments that stay as they are, by number; undefined: none does any more. */
+  /** The numbers of the segments to leave untouched; undefined once no segment is spared any more. */
   passed: Set<number> | undefined;
 }
 
@@ -87,7 +96,7 @@ export class Evictor {
   private readonly probation = new Probation();
   private readonly view = new RecordView();
   private readonly ttl: TtlVictims;
-  /** The segment that `lru` empties, by number and serial; 0 for none. */
+  /** The segment that `lru` is emptying, by number and serial; 0 for none. */
   private segmentNumber = 0;
   private segmentSerial = 0;
   private offset = 0;
@@ -113,16 +122,16 @@ export class Evictor {
     [this.segmentNumber = 0, this.segmentSerial = 0, this.offset = 0, this.ttl.draws = 0] = position;
   }
 
-  /** Values ended since the store began. */
+  /** The number of values evicted since the store was created. */
   get evicted(): number {
     return this.evictedTotal;
   }
 
   /**
-   * Ends the next cold value; returns the bytes that are dead now, 0 if there was nothing left to end, or it is elsewhere. Fragments of a
-   * value that is just being written are moved out of the way.
-   * @param isLastResort no other partition of this node has anything to end.
-   * @param mostTouched bytes of touched records that are spared before the next one goes all the same.
+   * Evicts the next cold value. Returns the bytes that have become dead, or 0 if nothing is left to evict or it is not
+   * local. Fragments of a value that is still being written are moved instead.
+   * @param isLastResort Whether no other partition of this node has anything to evict.
+   * @param mostTouched The bytes of touched records to spare before the next one is evicted anyway.
    */
   evictColdest(isLastResort: boolean, mostTouched = MAX_SPARED_BYTES): number {
     const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
@@ -154,9 +163,9 @@ export class Evictor {
   }
 
   /**
-   * In ecc mode, evicts the rest of the segment that `evictColdest` has begun. Otherwise cleaning would take it for its dead bytes, and move
-   * records that nobody has read to a protected segment. Returns the bytes that are dead now.
-   * @param freedBytes what this step has evicted so far; a large value may have freed enough.
+   * In ecc mode, evicts the rest of the segment that `evictColdest` has started. Otherwise cleaning would choose it for
+   * its dead bytes, and move unread records to a protected segment. Returns the bytes that have become dead.
+   * @param freedBytes What this step has evicted so far; a large value may have freed enough.
    */
   finishSegment(freedBytes: number, mostTouched: number): number {
     const segment = this.currentSegment();
@@ -173,8 +182,8 @@ export class Evictor {
   }
 
   /**
-   * Empties segment `number`, which is here now because it was wanted: ends its values as the policy says, moves the others, releases it.
-   * Returns the bytes that are dead now.
+   * Empties segment `number`, which has been fetched for this purpose: evicts its values according to the policy, moves
+   * the others, and releases it. Returns the bytes that have become dead.
    */
   evictFrom(number: number): number {
     const segment = this.store.table.maybe(number);
@@ -194,7 +203,7 @@ export class Evictor {
     return freed;
   }
 
-  /** Number of the segment that values are to be ended in next, if its bytes are elsewhere; 0: it is here, or there is none. */
+  /** Returns the number of the next segment to evict from if it is not local, or 0 if it is local or there is none. */
   wantedElsewhere(isLastResort: boolean): number {
     if (this.store.table.droppedCount === 0) return 0;
     switch (this.cap.policy) {
@@ -209,7 +218,7 @@ export class Evictor {
     }
   }
 
-  /** Ends a value that expires soon; returns the bytes that are dead now, 0 if no value expires. */
+  /** Evicts a value that expires soon. Returns the bytes that have become dead, or 0 if no value has a TTL. */
   evictSoonest(isLastResort: boolean): number {
     const location = this.ttl.next();
     if (location === 0) return 0;
@@ -222,7 +231,10 @@ export class Evictor {
     return this.values.remove(this.store.tagOf(this.view), location, this.view, 'evict');
   }
 
-  /** The next value of a segment that is being emptied: bytes that are dead now; 0: all is gone, or nothing can be ended now. */
+  /**
+   * Evicts the next value of a segment that is being emptied. Returns the bytes that became dead, or 0 if the segment
+   * is empty or nothing can be evicted now.
+   */
   private endNextIn(segment: Segment, spared: Spared, mostTouched: number, mostHeadless: number): number {
     while (segment.liveBytes > 0) {
       const offset = this.offset;
@@ -296,7 +308,7 @@ export class Evictor {
     if (this.store.isIntact(segment)) this.commands.release(segment.number);
   }
 
-  /** Ends what expires in a segment, and empties it if that was much of it. */
+  /** Evicts the values with a TTL in a segment, and empties the segment if they made up much of it. */
   private endExpiringIn(segment: Segment): number {
     let [freed, hasRemains] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
@@ -320,7 +332,10 @@ export class Evictor {
     return this.lasting.has(segment) && this.lasting.begunAt !== this.store.table.opened ? undefined : segment;
   }
 
-  /** The segment to be emptied next, from its beginning; undefined if there is none, or its bytes are elsewhere. */
+  /**
+   * Returns the next segment to empty, starting at its beginning, or undefined if there is none or its bytes are not
+   * available locally.
+   */
   private oldest(isLastResort: boolean, passed: ReadonlySet<number>): Segment | undefined {
     let oldest = this.nextSealed(isLastResort, passed);
     // At a stand-in the open segments are what has just been written, and others have to go before.
@@ -354,14 +369,16 @@ export class Evictor {
       : undefined;
   }
 
-  /** Whether it helps to release this segment: memory comes free, or the next segment costs no shard because of it. */
+  /**
+   * Returns whether releasing this segment helps, either by freeing memory or by sparing the next segment a new shard.
+   */
   private mayEmpty({ number }: Segment): boolean {
     return this.cap.frees(number) || !this.cap.isShared(this.store.table.lowestFree(0));
   }
 
   /**
-   * Segments with nothing but fragments of values that are being written are passed over: nothing in them may end, and to move it out of
-   * the way would make it look new, so that one upload would be turned round and round while cold values stay.
+   * Skips segments that contain only fragments of values still being written. Nothing in them may be evicted, and
+   * moving the fragments would make them look new, so one upload would be moved again and again while cold values stay.
    */
   private oldestSealed(isOffered: (segment: Segment) => boolean): Segment | undefined {
     const beingWritten = this.store.headless.bytesBySegment();
@@ -375,18 +392,18 @@ export class Evictor {
     return oldest;
   }
 
-  /** Under a cap of its own, a store goes by what all replicas know. */
+  /** A store with its own memory limit orders segments by state that all replicas share. */
   private isBefore(a: Segment, b: Segment): boolean {
     return this.cap.isLimited ? a.serial < b.serial : isColder(a, b);
   }
 
-  /** Moves a record that is in use out of the segment that is being emptied. False if there is no room. */
+  /** Moves a record that is in use out of the segment being emptied. Returns false if there is no space. */
   private spare(segment: Segment, offset: number, view: RecordView): boolean {
     if (this.cap.isOfNode && !segment.isProtected) return this.cleaner.moveRecord(segment, offset, view, 'move', 1);
     return this.cleaner.moveRecord(segment, offset, view, this.cap.isLimited ? 'move' : 'write');
   }
 
-  /** Whether the value was used since this record was written, or was moved for it. */
+  /** Returns whether the value was accessed since this record was written, or was moved because of an access. */
   private isInUse(segment: Segment, offset: number, view: RecordView): boolean {
     if (!isNumbered(view.kind)) return segment.isTouched(offset);
     const location = headOver(this.store, view);
@@ -402,27 +419,31 @@ export class Evictor {
     return 2 * head.usedAt > segment.usedAt + table.pool.openings;
   }
 
-  /** Whether it is one of many records that stay or go together. */
+  /** Returns whether the record is one of many that are kept or evicted together. */
   private isPart({ kind }: RecordView): boolean {
     return isNumbered(kind) && (!this.cap.isLimited || this.cap.keepsLarge);
   }
 
-  /** Nothing can be ended now. The next call begins with the same record, which is live and was not moved. */
+  /**
+   * Stops because nothing can be evicted now. The next call resumes at the same record, which is live and was not
+   * moved.
+   */
   private stopAt(offset: number): number {
     this.offset = offset;
     return 0;
   }
 
   /**
-   * Whether the value that the record in `view` belongs to can be ended by that record. A head has to wait for its fragments, and a hash ends as a whole:
-   * fields that are missing could not be told from those that it never had. Remains go behind their buckets.
+   * Returns whether the value that the record in `view` belongs to can be evicted through that record. A head must wait
+   * for its fragments. A hash is evicted as a whole, because missing fields would be indistinguishable from fields that
+   * it never had. A lazy-free record is removed after its buckets.
    */
   private isEndable(view: RecordView): boolean {
     if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 || this.store.unsettled === 0;
     return view.kind === RECORD_HEAD ? this.values.isWhole(view) : view.kind !== RECORD_LAZY_FREE;
   }
 
-  /** Whether the record in `view` is of a collection without a time to live. */
+  /** Returns whether the record in `view` belongs to a collection without a TTL. */
   private lasts(view: RecordView): boolean {
     if (!this.cap.knowsCollections) return false;
     if (view.kind === RECORD_BUCKET) return headOver(this.store, view) !== 0 && this.store.found.expiresAtMs === 0;

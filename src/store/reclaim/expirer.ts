@@ -1,10 +1,12 @@
 /**
- * Active expiry: finds expired records that nobody asks for, and what a flush has left. A segment remembers the soonest expiry in it; segments that are due
- * are read through in small slices and remember the next one. Which time it is, is told; nothing here has a clock.
+ * This module implements active expiry: it finds expired records that no client requests, and the leftovers of a flush.
+ * Each segment remembers its earliest expiry time. Segments that are due are scanned in small slices, and then remember
+ * the next one. The time is an argument; nothing here has a clock.
  *
- * In ecc mode a segment is held against its checksum before it is read: a length that a flipped bit has changed would lead anywhere. A
- * stand-in has the soonest expiries of segments whose bytes are elsewhere as well: `wantedElsewhere` says which of them is to be fetched, and
- * until it is here they are left out. A large value of which a part is elsewhere is ended piece by piece.
+ * In ecc mode a segment is verified against its checksum before it is scanned, because a length with a flipped bit
+ * could lead anywhere. An acting primary also knows the earliest expiry times of non-local segments. `wantedElsewhere`
+ * names the one to fetch, and they are skipped until they are local. A large value that is only partly local is deleted
+ * piece by piece.
  */
 import type { LazyFree } from '../hashes/lazy-free.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
@@ -16,7 +18,10 @@ import type { Values } from '../segments/values.js';
 
 const LOOK_COST_BYTES = 16;
 const REMOVE_COST_BYTES = 64;
-/** A segment with remains stays due, so that whoever gets it from here comes upon them as well (I26). */
+/**
+ * A segment with a lazy-free record stays due at this interval, so that any node that receives it from here finds the
+ * record too (I26).
+ */
 const REMAINS_AGAIN_MS = 1_000;
 
 export class Expirer {
@@ -24,7 +29,10 @@ export class Expirer {
   private readonly partialDeletes: PartialDeletes;
   private readonly remains: LazyFree;
   private readonly view = new RecordView();
-  /** Segment being read, by number and serial. The number stays when it is done: the search goes on from there. */
+  /**
+   * The segment being scanned, by number and serial. The number is kept afterwards, and the search continues from
+   * there.
+   */
   private segmentNumber = 0;
   private segmentSerial = 0;
   /** Live records before this offset do not expire before `soonestMs`. */
@@ -46,17 +54,20 @@ export class Expirer {
     this.store.nothingDueBeforeMs = 0;
   }
 
-  /** What has been read through may hold something that is over now. */
+  /** Restarts the scan, because the part already scanned may hold something that has now expired. */
   restartFromScratch(): void {
     this.segmentSerial = 0;
   }
 
-  /** Whether `step` may find something. Mostly that is known without a look at each segment. */
+  /** Returns whether `step` may find something. Usually this is known without examining each segment. */
   isDueAt(nowMs: number): boolean {
     return this.remains.isDue || (nowMs >= this.store.nothingDueBeforeMs && this.dueMs <= nowMs);
   }
 
-  /** No value is over before; Infinity if none ever is. May be early, until the segment that it lies in has been read. */
+  /**
+   * The time before which no value expires, or Infinity if none ever does. It may be too early until the segment
+   * concerned has been scanned.
+   */
   get dueMs(): number {
     if (this.remains.isDue) return 0;
     let soonest = Infinity;
@@ -67,8 +78,9 @@ export class Expirer {
   }
 
   /**
-   * Number of the segment that has longest had something expired at `nowMs`, by what is known of it, and whose bytes are elsewhere; or of
-   * one with the rest of a value whose end has begun. 0: none. @param isWorthIt of a segment by its number.
+   * Returns the number of a non-local segment to fetch, or 0 if there is none. It is one with the rest of a partly
+   * deleted value, or else the one that is known to have had an expired value longest at `nowMs`.
+   * @param isWorthIt Returns whether the segment with that number is worth fetching.
    */
   wantedElsewhere(nowMs: number, isWorthIt: (number: number) => boolean): number {
     const { table } = this.store;
@@ -87,7 +99,9 @@ export class Expirer {
     return wanted;
   }
 
-  /** Reads on for about `budgetBytes`, removing what has expired at `nowMs`. Returns the bytes that are dead now. */
+  /**
+   * Scans about `budgetBytes` further, removing what has expired at `nowMs`. Returns the bytes that have become dead.
+   */
   step(nowMs: number, budgetBytes: number): number {
     let budget = budgetBytes;
     let freed = budget > 0 ? this.partialDeletes.step() + this.remains.step(budget) : 0;
@@ -139,8 +153,8 @@ export class Expirer {
   }
 
   /**
-   * The next segment in the order of numbers that may hold something expired, from where the search was last and round. The
-   * order must not depend on how many numbers the table has room for: that differs after a restore.
+   * Returns the next segment that may hold expired records, searching in number order from the last position and
+   * wrapping around. The order must not depend on the table's capacity, which differs after a restore.
    */
   private findDue(nowMs: number): Segment | undefined {
     const { limit } = this.store.table;
@@ -169,27 +183,28 @@ export class Expirer {
 }
 
 interface Begun {
-  /** Of the head. */
+  /** The location of the head. */
   readonly location: Location;
-  /** Of the head's segment: numbers come back, serials do not. */
+  /** The serial of the head's segment. Numbers are reused, but serials are not. */
   readonly serial: number;
   readonly reason: RemoveReason;
 }
 
 /**
- * Ends values. In ecc mode a large value may be partly elsewhere; then it is ended piece by piece: the fragments that are here at once,
- * which makes it a value that does not exist (`Values.isBroken`), the others as their segments come, and the head last, since it says
- * what there is. `wantedElsewhere` names the next segment.
+ * Deletes values that may be only partly local, as a large value may be in ecc mode. Such a value is deleted piece by
+ * piece. The local fragments go immediately, after which the value no longer exists (`Values.isBroken`). The others go
+ * as their segments arrive, and the head goes last because it describes the rest. `wantedElsewhere` names the next
+ * segment.
  *
- * What has been begun is known here only. A head that has been moved, or that another primary has inherited, is found again by expiry or
- * eviction as any other.
+ * The deletes in progress are known only here. A head that has been moved, or that another primary has inherited, is
+ * found again by expiry or eviction like any other.
  */
 export class PartialDeletes {
   private readonly store: PartitionStore;
   private readonly values: Values;
   private readonly view = new RecordView();
   private begun: Begun[] = [];
-  /** Number of the segment that the first of them waits for; 0: not known. */
+  /** The number of the segment that the first partial delete waits for, or 0 if unknown. */
   private awaited = 0;
 
   constructor(store: PartitionStore, values: Values) {
@@ -197,7 +212,10 @@ export class PartialDeletes {
     this.values = values;
   }
 
-  /** Ends the value whose first record is `view` at `location`, as far as it is here. Returns the bytes that are dead now. */
+  /**
+   * Deletes the local parts of the value whose first record is `view` at `location`. Returns the bytes that have become
+   * dead.
+   */
   end(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
     // What is left of a hash is the business of hashes/lazy-free.ts.
     const endsAtOnce = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
@@ -207,7 +225,7 @@ export class PartialDeletes {
     return this.values.removeFragments(view, reason);
   }
 
-  /** Goes on with what has been begun, as far as its bytes are here by now. Returns the bytes that are dead now. */
+  /** Continues the deletes in progress as far as their bytes are now local. Returns the bytes that have become dead. */
   step(): number {
     if (this.begun.length === 0 || this.store.table.maybe(this.awaited)?.isRaw === false) return 0;
     const before = this.begun;
@@ -226,7 +244,7 @@ export class PartialDeletes {
     return this.begun.length > 0;
   }
 
-  /** Number of a segment that has a part of what has been begun, and whose bytes are elsewhere; 0: none. */
+  /** The number of a non-local segment that a delete in progress needs, or 0 if there is none. */
   get wantedElsewhere(): number {
     this.awaited = this.firstMissing();
     return this.awaited;
@@ -244,7 +262,7 @@ export class PartialDeletes {
     return 0;
   }
 
-  /** The head is still where it was. Its bytes may be elsewhere. */
+  /** Returns whether the head is still at its location. Its bytes may not be available locally. */
   private isThere({ location, serial }: Begun): boolean {
     const segment = this.store.table.maybe(segmentOf(location));
     return segment?.serial === serial && segment.isLive(offsetOf(location));

@@ -1,23 +1,30 @@
 /**
- * Sealed segments in which `lru` has found nothing left but collections without a time to live. Their turn comes when no other is left (evictor.ts): tags
- * must not go before the values that they name, nor queues at all if that can be helped.
+ * This module tracks the sealed segments in which `lru` has found only collections without a TTL. They are evicted when
+ * no other segment is left (evictor.ts), because tags must not be evicted before the values that they name, and queues
+ * not at all if that can be avoided.
  *
- * In ecc mode other members take a partition with an old segment for a cold one, and call on it first. So there such records are moved to the newest
- * segment after all, in step with what else is evicted: a cache of nothing but collections moves none.
+ * In ecc mode, other members regard a partition with an old segment as cold and ask it to evict first. Such records are
+ * therefore moved to the newest segment there after all, in proportion to other evictions, so a cache that holds only
+ * collections moves none.
  */
 import type { Segment } from '../segments/segment.js';
 import { isColder, type SegmentTable } from '../segments/segment-table.js';
 
-/** Bytes that may be moved for each one that is evicted. */
+/** The bytes that may be moved per byte evicted. */
 const MOVED_PER_EVICTED = 2;
-/** Is added to the age of a partition that has no other segments: later than any time of the pool's clock. */
+/**
+ * The amount added to the age of a partition that has no other segments. It is later than any time on the pool's clock.
+ */
 export const AFTER_ALL_OTHERS = 2 ** 48;
 
 export class LastingSegments {
-  /** How many segments had been opened when the evictor took up its present one: with the next, there may be strings again. */
+  /**
+   * The number of segments that had been opened when the evictor started its current one. Once another is opened, there
+   * may be strings to evict again.
+   */
   begunAt = 0;
   private readonly table: SegmentTable;
-  /** By number; numbers come back, serials do not. */
+  /** The serials by segment number. Numbers are reused, but serials are not. */
   private readonly serials = new Map<number, number>();
   private movableBytes = 0;
 
@@ -25,7 +32,7 @@ export class LastingSegments {
     this.table = table;
   }
 
-  /** Part of the replicated state in raft mode. */
+  /** The state of this tracker, which is part of the replicated state in raft mode. */
   get position(): readonly number[] {
     return this.serials.size === 0 ? [] : [this.begunAt, ...[...this.serials].flat()];
   }
@@ -45,7 +52,7 @@ export class LastingSegments {
     this.serials.set(number, serial);
   }
 
-  /** The rank of the segment that would be evicted next; Infinity: there is nothing. */
+  /** The rank of the segment that would be evicted next, or Infinity if there is none. */
   get coldestAt(): number {
     const { coldest } = this.table;
     if (coldest === undefined || !this.has(coldest)) return coldest?.rank ?? Infinity;
@@ -57,14 +64,17 @@ export class LastingSegments {
     return other?.rank ?? AFTER_ALL_OTHERS + coldest.rank;
   }
 
-  /** In ecc mode, something else has been evicted. Once there is enough of that, the coldest segment comes up again, to be moved. */
+  /**
+   * Records that something else has been evicted, in ecc mode. After enough such bytes, the coldest segment becomes
+   * eligible again, to be moved.
+   */
   onOtherEvicted(bytes: number): void {
     const { coldest, layout } = this.table;
     this.movableBytes = Math.min(this.movableBytes + MOVED_PER_EVICTED * bytes, 2 * layout.largestBytes);
     if (coldest !== undefined && this.movableBytes >= coldest.liveBytes) this.serials.delete(coldest.number);
   }
 
-  /** Whether a record of that size may be moved; it counts as moved then. */
+  /** Returns whether a record of that size may be moved, and if so counts it as moved. */
   takeMove(bytes: number): boolean {
     if (bytes > this.movableBytes) return false;
     this.movableBytes -= bytes;

@@ -1,25 +1,32 @@
 /**
- * The memory cap: what counts, how much of it live records may fill, and when a segment may be opened. Counted is what
- * follows from the commands carried out (segments with their bits, entries of the index), so that replicas decide alike;
- * memory that a pool keeps idle or a pin keeps alive is reported but decides nothing.
+ * This module implements the memory limit: what is counted, how much of it live records may fill, and when a segment
+ * may be opened. It counts only what follows from the executed commands (segments with their bitmaps, and index
+ * entries), so that replicas decide alike. Memory that a pool keeps idle or a pin keeps alive is reported, but affects
+ * no decision.
  *
- * A part of the cap is held back: one segment, so that cleaning always has where to move, and a share for dead bytes,
- * without which cleaning would move almost everything to gain almost nothing.
+ * Part of the limit is reserved: one segment, so that cleaning always has somewhere to move records, and a share for
+ * dead bytes, without which cleaning would move almost everything to gain almost nothing.
  */
 import type { PartitionStore } from '../segments/partition-store.js';
 import { segmentCharge } from '../segments/segment.js';
 
-/** Live records fill at most this share of what segments may take, the two open ones and the one for moves apart. */
+/**
+ * The maximum share of the segment budget that live records may fill, excluding the two open segments and the one
+ * reserved for moves.
+ */
 const MAX_LIVE_SHARE = 0.9;
 /** Consumers may exceed the limit of live records by this share of it, which is less than half of what is left for dead bytes. */
 const CONSUMER_RESERVE_SHARE = 0.04;
-/** Held back, in segments: what the index may grow by before the next segment is opened, less than half of one. */
+/**
+ * The reserve that moves must leave, in segments. It covers the growth of the index before the next segment is opened,
+ * which is less than half a segment.
+ */
 const MOVE_RESERVES = 0.5;
-/** And one segment to move to. */
+/** The reserve that writes must leave, which also includes one segment to move records to. */
 const WRITE_RESERVES = 1.5;
-/** At most this many bytes a key at steady load. */
+/** The maximum index bytes per key at steady load. */
 const INDEX_BYTES_PER_ENTRY = 12;
-/** A small index is rounded up to pages, and grows ahead of need. */
+/** The allowance for a small index, which is rounded up to pages and grows ahead of need. */
 const INDEX_SLACK_BYTES = 64 * 1024;
 const INDEX_FIXED_BYTES = 4096;
 
@@ -30,14 +37,20 @@ export function isEvictionPolicy(text: string): text is EvictionPolicy {
   return (POLICIES as readonly string[]).includes(text);
 }
 
-/** How much memory a store may take, and what gives way. */
+/** A store's memory limit and eviction policy. */
 export interface MemoryRules {
-  /** Everything counted; Infinity: no cap. */
+  /** The limit on everything that is counted, or Infinity for no limit. */
   readonly maxBytes: number;
   readonly policy: EvictionPolicy;
-  /** With `lru`: values of many records stay while they are in use (evictor.ts). Replicas decide alike, and those of release 0.2.0 did without. */
+  /**
+   * With `lru`, multi-record values stay while they are in use (evictor.ts). This is a flag because replicas must
+   * decide alike, and those of release 0.2.0 lack the behaviour.
+   */
   readonly keepsLarge?: true;
-  /** Collections have any size, end by their heads, and are evicted last. From cluster version 5 on; once in force it stays so. */
+  /**
+   * Collections may have any size, are deleted by removing their heads, and are evicted last. It applies from cluster
+   * version 5 on, and stays in force once set.
+   */
   readonly knowsCollections?: true;
 }
 
@@ -53,39 +66,42 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
 }
 
 /**
- * ecc mode: memory is the node's, for all stores on it, and writes are let through before they begin (replication/node-memory.ts);
- * so a store only has to ask what cleaning may do.
+ * The memory that all stores of a node share in ecc mode. Writes are admitted before they start
+ * (replication/node-memory.ts), so a store only has to ask what cleaning may do.
  */
 export interface SharedMemory {
-  /** Whether so little is left somewhere that cleaning should run ahead of need. */
+  /** Whether memory is so low on some node that cleaning should run ahead of need. */
   readonly isTight: boolean;
-  /** Whether so much is left that cleaning may be put off. */
+  /** Whether so much memory is free that cleaning may be deferred. */
   readonly isAmple: boolean;
-  /** Whether cleaning may go on now; if not, what it has set off has to be over first. */
+  /** Whether cleaning may continue now. If not, the work that it has triggered must finish first. */
   readonly mayClean: boolean;
-  /** Whether something is coming free: there will be a place for moves then, if there is none now. */
+  /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
   readonly isReleasing: boolean;
   /** Whether a segment of `sizeBytes` may be opened to move records to. */
   mayOpenForMoves(sizeBytes: number): boolean;
-  /** Whether memory comes free at this node when sealed segment `number` is released. */
+  /** Returns whether releasing sealed segment `number` frees memory at this node. */
   frees(number: number): boolean;
-  /** Whether a segment sealed under `number` shares a parity shard of this node that is there already. */
+  /** Returns whether a segment sealed under `number` shares a parity shard that already exists on this node. */
   isShared(number: number): boolean;
 }
 
 export class MemoryCap {
   policy: EvictionPolicy = 'noeviction';
-  /** As `MemoryRules.keepsLarge`. */
+  /** See `MemoryRules.keepsLarge`. */
   keepsLarge = false;
-  /** As `MemoryRules.knowsCollections`. */
+  /** See `MemoryRules.knowsCollections`. */
   knowsCollections = false;
-  /** True in ecc mode, where one replica decides for all. In raft mode each decides, and must agree with earlier releases. Set by `share`. */
+  /**
+   * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
+   * releases. `share` sets it.
+   */
   isOfNode = false;
   private readonly store: PartitionStore;
   private limit = Infinity;
   /**
-   * While a lowered cap is above us: the least that has been held since. A cap below what is held is reached step by
-   * step with the writes that follow, not in one long pause. 0 once the cap holds.
+   * While usage exceeds a lowered memory limit, the lowest usage since the limit was lowered; otherwise 0. The new
+   * limit is approached gradually with subsequent writes, not in one long pause.
    */
   private descent = 0;
   private shared: SharedMemory | undefined;
@@ -94,12 +110,12 @@ export class MemoryCap {
     this.store = store;
   }
 
-  /** The cap in bytes, Infinity if there is none. */
+  /** The memory limit in bytes, or Infinity if there is none. */
   get maxBytes(): number {
     return this.limit;
   }
 
-  /** Where the cap stands on its way down; part of the replicated state. */
+  /** The interim limit while usage descends to a lowered one. It is part of the replicated state. */
   get descentBytes(): number {
     return this.descent;
   }
@@ -108,12 +124,12 @@ export class MemoryCap {
     return this.limit !== Infinity;
   }
 
-  /** Bytes counted now. */
+  /** The bytes currently counted towards the limit. */
   get chargedBytes(): number {
     return this.store.table.chargedBytes + indexCharge(this.store.index.size);
   }
 
-  /** Bytes that live records may fill. Writes beyond it evict or are refused. */
+  /** The bytes that live records may fill. Writes beyond this evict or are refused. */
   get liveLimitBytes(): number {
     const budget = this.segmentBudget(this.limit);
     return Math.max(0, Math.floor((budget - 3 * this.moveReserve(budget)) * MAX_LIVE_SHARE));
@@ -124,28 +140,28 @@ export class MemoryCap {
     return Math.floor(this.liveLimitBytes * CONSUMER_RESERVE_SHARE);
   }
 
-  /** Leaves it to `shared` how much there is, from now on. */
+  /** Delegates the memory accounting to `shared` from now on. */
   share(shared: SharedMemory): void {
     this.shared = shared;
     this.isOfNode = true;
   }
 
-  /** Whether cleaning may go on now. */
+  /** Whether cleaning may continue now. */
   get mayClean(): boolean {
     return this.shared?.mayClean !== false;
   }
 
-  /** Whether something is coming free: there will be a place for moves then, if there is none now. */
+  /** Whether memory is about to be freed, so that there will be space for moves even if there is none now. */
   get isReleasing(): boolean {
     return this.shared?.isReleasing === true;
   }
 
-  /** Whether memory comes free at this node when sealed segment `number` is released. */
+  /** Returns whether releasing sealed segment `number` frees memory at this node. */
   frees(number: number): boolean {
     return this.shared?.frees(number) !== false;
   }
 
-  /** Whether a segment sealed under `number` shares a parity shard of this node that is there already. */
+  /** Returns whether a segment sealed under `number` shares a parity shard that already exists on this node. */
   isShared(number: number): boolean {
     return this.shared?.isShared(number) === true;
   }
@@ -161,7 +177,7 @@ export class MemoryCap {
     this.descent = descentBytes;
   }
 
-  /** Takes note of memory that came back while the cap is above us. */
+  /** Accounts for freed memory while usage is above a lowered limit. */
   settle(): void {
     if (this.descent === 0) return;
     const charged = this.chargedBytes;
@@ -169,7 +185,10 @@ export class MemoryCap {
     else if (charged < this.descent) this.descent = charged;
   }
 
-  /** Whether a segment of `sizeBytes` may be opened. Moves may take what is held back for them, writes may not. */
+  /**
+   * Returns whether a segment of `sizeBytes` may be opened. Moves may use the memory reserved for them, and writes may
+   * not.
+   */
   mayOpen(sizeBytes: number, forMoves: boolean): boolean {
     if (!this.isLimited) return !forMoves || this.shared?.mayOpenForMoves(sizeBytes) !== false;
     let budget = this.segmentBudget(this.limit);
@@ -181,14 +200,14 @@ export class MemoryCap {
     );
   }
 
-  /** Whether so little is left that cleaning should run ahead of need. */
+  /** Whether memory is so low that cleaning should run ahead of need. */
   get isTight(): boolean {
     if (!this.isLimited) return this.shared?.isTight === true;
     const budget = this.segmentBudget(this.limit);
     return this.store.table.chargedBytes + 2 * this.moveReserve(budget) > budget;
   }
 
-  /** Whether so much is left that cleaning may be put off. */
+  /** Whether so much memory is free that cleaning may be deferred. */
   get isAmple(): boolean {
     return this.shared?.isAmple !== false;
   }
@@ -197,7 +216,7 @@ export class MemoryCap {
     return Math.max(0, limit - indexCharge(this.store.index.size));
   }
 
-  /** The segment that is kept for moves. */
+  /** Returns the size of the segment that is reserved for moves. */
   private moveReserve(budget: number): number {
     if (budget === Infinity) return 0;
     return segmentCharge(this.store.table.layout.sizeAtBytes(budget));

@@ -1,16 +1,18 @@
 /**
- * The order in which `lru` takes segments in ecc mode. It follows S3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction",
- * SOSP 2023): most keys that are not read soon after their write are never read, so they should leave early.
+ * This module defines the order in which `lru` takes segments in ecc mode. It follows S3-FIFO (Yang et al., "FIFO
+ * queues are all you need for cache eviction", SOSP 2023): most keys that are not read soon after their write are never
+ * read, so they should leave early.
  *
- * The two heads of the log make two queues. Segments of the write head are on probation; segments of the move head are protected, and age more
- * slowly (`Segment.rank`). The evictor empties the segment with the lowest rank:
+ * The two heads of the log make two queues. Segments of the write head are on probation; segments of the move head are
+ * protected, and age more slowly (`Segment.rank`). The evictor empties the segment with the lowest rank:
  *
  *   segment        record without reads   record with reads
  *   on probation   evicted                moves to a protected segment, keeps its age, and loses one read
  *   protected      evicted                moves to the write head as if it were new, and keeps its reads
  *
- * Ranks follow from the logged commands, so all members agree on which partition is coldest. Only the primary counts reads. Raft mode does not
- * use this order, because every replica decides there, and must decide as earlier releases do.
+ * Ranks follow from the logged commands, so all members agree on which partition is coldest. Only the primary counts
+ * reads. Raft mode does not use this order, because every replica decides there, and must decide as earlier releases
+ * do.
  */
 import type { Segment } from '../segments/segment.js';
 
@@ -29,7 +31,10 @@ export class Probation {
     return this.lastWasProtected && this.debtBytes > 0;
   }
 
-  /** Whether a record may be moved instead of evicted. @param segmentBytes the size of the segments that the store opens now */
+  /**
+   * Returns whether a record may be moved instead of evicted.
+   * @param segmentBytes The size of the segments that the store currently opens.
+   */
   maySpare(segmentBytes: number): boolean {
     return this.debtBytes < MAX_DEBT_SEGMENTS * segmentBytes;
   }

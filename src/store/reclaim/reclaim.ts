@@ -1,11 +1,13 @@
 /**
- * Makes memory free in a store that shares it with others (ecc mode), a little at a time, the cheapest first: what is over is removed,
- * segments are cleaned, values are evicted as the policy says, and at last what is in the highest segments moves down, and what is in open
- * ones that are much too large. For the memory of others, who have parity of this store and get it back with whole stripes only, the highest
- * segments come before the evictions, which make room below.
+ * This module incrementally frees memory in a store that shares it with others (ecc mode), cheapest method first. It
+ * removes expired values, cleans segments, evicts values according to the policy, and finally moves records down from
+ * the highest segments and out of open segments that are much too large. When memory is needed by other members, which
+ * hold this store's parity and regain memory only in whole stripes, the highest segments come before evictions, which
+ * then free space below them.
  *
- * A stand-in has dropped the bytes of what it has folded. What it would take up next is fetched for it: `wantedElsewhere` names it,
- * `stepIn` does the work. That is worth its price only where the release frees memory at this very node (`MemoryCap.frees`).
+ * An acting primary has dropped the bytes of the segments that it has folded. The segment that it would process next is
+ * fetched for it: `wantedElsewhere` names it, and `stepIn` does the work. That is worth its cost only if the release
+ * frees memory at this very node (`MemoryCap.frees`).
  */
 import { assertNever } from '../../base/assert.js';
 import type { Cleaner } from './cleaner.js';
@@ -14,26 +16,28 @@ import type { Expirer } from './expirer.js';
 import type { MemoryCap } from './memory-cap.js';
 import type { SpaceAllocator } from './space-allocator.js';
 
-/** Of a segment that is cleaned for the memory alone. */
+/** The minimum dead share of a segment that is cleaned only to free memory. */
 const MIN_RELIEF_SHARE = 1 / 32;
-/** With a policy, an eviction is cheaper than moving nearly everything. */
+/**
+ * The minimum dead share when there is an eviction policy, because evicting is cheaper than moving nearly everything.
+ */
 const EVICTION_DEAD_SHARE = 1 / 8;
-/** Of expiry, in a segment that was fetched for it: a pause of a few milliseconds. */
+/** The expiry budget in a segment that was fetched for expiry, which amounts to a pause of a few milliseconds. */
 const SEGMENT_BUDGET_BYTES = 512 * 1024;
 
-/** A segment whose bytes are elsewhere, and what for they are wanted. */
+/** A non-local segment and the purpose for which it is needed. */
 export interface WantedSegment {
   readonly number: number;
   readonly for: 'expiry' | 'eviction' | 'emptying';
 }
 
-/** Who is short, and who else can help. */
+/** Describes which node is short of memory, and what else can free some. */
 export interface ReliefTerms {
-  /** No other partition of this node can. */
+  /** Whether no other partition of this node can free memory. */
   readonly isLastResort?: boolean;
-  /** It is not this node that is short, but who has parity of this store. */
+  /** Whether the shortage is at the holders of this store's parity rather than at this node. */
   readonly isForMembers?: boolean;
-  /** No value is ended: others have to go first, or enough is dead. */
+  /** Whether eviction is ruled out, because other values must go first or enough bytes are dead. */
   readonly onlyCleans?: boolean;
 }
 
@@ -52,7 +56,7 @@ export class Reclaim {
     this.deps = deps;
   }
 
-  /** Does about `budgetBytes` of work with what is here. False if nothing is to be gained by it. */
+  /** Does about `budgetBytes` of work on local segments. Returns false if that gains nothing. */
   step(
     nowMs: number,
     budgetBytes: number,
@@ -68,8 +72,9 @@ export class Reclaim {
   }
 
   /**
-   * The segment that would be taken up next if its bytes were here; to be asked when `step` gains nothing, for the same.
-   * @param mayEmpty whether there is room to move records to.
+   * Returns the non-local segment that would be processed next. Call it, under the same terms, when `step` gains
+   * nothing.
+   * @param mayEmpty Whether there is space to move records to.
    */
   wantedElsewhere(nowMs: number, isLastResort: boolean, mayEmpty: boolean): WantedSegment | undefined {
     const { cap, cleaner, expirer, evictor } = this.deps;
@@ -83,7 +88,7 @@ export class Reclaim {
     return high === 0 ? undefined : { number: high, for: 'emptying' };
   }
 
-  /** Does what the segment was wanted for, if it is here. */
+  /** Does the work that the segment was fetched for, if it is local. */
   stepIn(wanted: WantedSegment, nowMs: number): void {
     const { cleaner, expirer, evictor } = this.deps;
     switch (wanted.for) {

@@ -1,6 +1,6 @@
 /**
- * Sees to it that a value may be added and that its records can be placed: what is over is dropped, segments are cleaned,
- * values are evicted as far as the policy allows, and otherwise the write is refused before anything has changed.
+ * This module ensures that a value may be added and that its records can be placed. It drops expired values, cleans
+ * segments, and evicts values as far as the policy allows. Otherwise the write is refused before anything has changed.
  */
 import { DcacheError } from '../../base/errors.js';
 import type { Cleaner } from './cleaner.js';
@@ -12,14 +12,14 @@ import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import type { Values } from '../segments/values.js';
 
-/** A value that does not fit gives expired ones this much reading to make room. */
+/** The bytes that expiry scans to free space for a value that does not fit. */
 const EXPIRY_FOR_ROOM_BYTES = 64 * 1024;
-/** One write ends values of at least this many bytes before it is let through under a cap that was lowered. */
+/** The minimum bytes that one write evicts before it is admitted under a lowered limit. */
 const MIN_DESCENT_BYTES = 64 * 1024;
-/** Segments that one write cleans, at most, before it evicts or is refused. */
+/** The maximum number of segments that one write cleans before it evicts or is refused. */
 const MAX_CLEANINGS = 32;
 
-/** The parts of a store that making room takes. */
+/** The parts of a store that are needed to free space. */
 export interface SpaceAllocatorDeps {
   readonly partition: PartitionStore;
   readonly cap: MemoryCap;
@@ -32,14 +32,14 @@ export interface SpaceAllocatorDeps {
 
 export class SpaceAllocator {
   private readonly deps: SpaceAllocatorDeps;
-  /** Writes are under way that have been let through together. */
+  /** Set while writes that were admitted together are in progress. */
   private isPromised = false;
 
   constructor(deps: SpaceAllocatorDeps) {
     this.deps = deps;
   }
 
-  /** Sees to it that a value of `totalBytes` for `key` may be added to what is live. */
+  /** Ensures that a value of `totalBytes` for `key` may be added to the live data. */
   admit(totalBytes: number, tag: number, key: Uint8Array, nowMs: number): void {
     const { partition, cap, values } = this.deps;
     if (!cap.isLimited || this.isPromised) return;
@@ -52,7 +52,7 @@ export class SpaceAllocator {
     this.makeWay(totalBytes - oldBytes, totalBytes, oldExpires ? 0 : oldBytes);
   }
 
-  /** Sees to it that what is live may grow by `bytes`. */
+  /** Ensures that the live data may grow by `bytes`. */
   admitGrowth(bytes: number, nowMs: number): void {
     const { partition, cap, expirer } = this.deps;
     if (!cap.isLimited || this.isPromised || partition.table.liveBytes + bytes <= cap.liveLimitBytes) return;
@@ -60,7 +60,9 @@ export class SpaceAllocator {
     this.makeWay(bytes, bytes, 0);
   }
 
-  /** As `admitGrowth`, but where no room can be made, live records may exceed their limit by the reserve for consumers. */
+  /**
+   * Like `admitGrowth`, but if no space can be freed, live records may exceed their limit by the reserve for consumers.
+   */
   admitConsumerGrowth(bytes: number, nowMs: number): void {
     const { partition, cap } = this.deps;
     try {
@@ -71,7 +73,7 @@ export class SpaceAllocator {
     }
   }
 
-  /** @param goesBytes of what never ends by itself, and goes with the write that this is for */
+  /** @param goesBytes The size of the data without a TTL that this write removes. */
   private makeWay(growth: number, neededBytes: number, goesBytes: number): void {
     const { partition, cap, values } = this.deps;
     const limit = cap.liveLimitBytes;
@@ -86,7 +88,7 @@ export class SpaceAllocator {
     this.evictTo(limit - growth, Math.max(MIN_DESCENT_BYTES, 2 * neededBytes));
   }
 
-  /** Ends values until at most `limit` bytes are live, `budgetBytes` are spent or nothing is left to end. */
+  /** Evicts values until at most `limit` bytes are live, `budgetBytes` are spent, or nothing is left to evict. */
   evictTo(limit: number, budgetBytes: number): void {
     let freed = 0;
     while (this.deps.partition.table.liveBytes > limit && freed < budgetBytes) {
@@ -97,10 +99,11 @@ export class SpaceAllocator {
   }
 
   /**
-   * Ends values of about `budgetBytes`, as far as the policy allows; returns the bytes that are dead now. Moves about one segment's worth of
-   * what was read out of the way, of the size that the store opens next, and then ends that as well: all of it is in the log at once, which
-   * has room for little (replication/memory-reserve.ts), and writes wait for it.
-   * @param isLastResort no other partition of this node has anything to end.
+   * Evicts about `budgetBytes` of values, as far as the policy allows, and returns the bytes that have become dead. It
+   * moves recently read records up to about the size of the segment that the store opens next, and beyond that evicts
+   * them too. All moves are in the log at the same time, which has little space (replication/memory-reserve.ts), and
+   * writes wait for them.
+   * @param isLastResort Whether no other partition of this node has anything to evict.
    */
   evictBytes(budgetBytes: number, isLastResort: boolean): number {
     const { cleaner, partition } = this.deps;
@@ -129,7 +132,7 @@ export class SpaceAllocator {
     }
   }
 
-  /** Sees to it that a record of `sizeBytes` can be placed. */
+  /** Ensures that a record of `sizeBytes` can be placed. */
   makeSpace(sizeBytes: number): void {
     let cleanings = 0;
     let freed = 0;
@@ -144,8 +147,8 @@ export class SpaceAllocator {
   }
 
   /**
-   * Sees to it that records of `bytes` in all can be placed one after the other, without anything having to go in between.
-   * @param largestBytes of one of them
+   * Ensures that records totalling `bytes` can be placed consecutively, without any eviction in between.
+   * @param largestBytes The size of the largest record.
    */
   makeSpaceForAll(bytes: number, largestBytes: number): void {
     const { partition, placement, cap } = this.deps;
@@ -167,7 +170,10 @@ export class SpaceAllocator {
     }
   }
 
-  /** Before `asPromised`: sees to it that records of about `bytes` can be written. @param largestBytes of one value among them, at most */
+  /**
+   * Ensures that records of about `bytes` can be written. Call it before `asPromised`.
+   * @param largestBytes The maximum size of one value among them.
+   */
   promise(bytes: number, largestBytes: number): void {
     const { partition, placement, cap, cleaner } = this.deps;
     if (!cap.isLimited) return;
@@ -185,7 +191,7 @@ export class SpaceAllocator {
     }
   }
 
-  /** None of the writes of `work` is refused, and nothing is evicted between them. */
+  /** Runs `work` so that none of its writes is refused and nothing is evicted between them. */
   asPromised<Result>(work: () => Result): Result {
     this.isPromised = true;
     try {

@@ -1,6 +1,7 @@
 /**
- * Chooses the record that the `ttl` policy evicts. It samples records at a random place of the index and takes the one that expires
- * first, as Redis does. If none of them has a TTL, it searches the segment with the earliest expiry.
+ * This module chooses the record that the `ttl` policy evicts. It samples records at a random position in the index and
+ * takes the one that expires first, as Redis does. If none of them has a TTL, it searches the segment with the earliest
+ * expiry.
  */
 import { avalanche } from '../segments/byte-hash.js';
 import { IndexCursor } from '../index/hash-index.js';
@@ -15,7 +16,7 @@ const SAMPLES = 16;
 const LOWEST_TAG = -(2 ** 31);
 
 export class TtlVictims {
-  /** Seeds the place of the next sample. It is a part of the replicated state. */
+  /** The seed for the position of the next sample. It is part of the replicated state. */
   draws = 0;
   private readonly store: PartitionStore;
   private readonly cap: MemoryCap;
@@ -55,7 +56,7 @@ export class TtlVictims {
     return location;
   }
 
-  /** Of the segments whose bytes are elsewhere, the one with the soonest expiry by what is known of it. */
+  /** Returns the non-local segment with the earliest known expiry time. */
   segmentElsewhere(isOffered: (segment: Segment) => boolean = () => true): Segment | undefined {
     if (this.cap.isLimited || this.store.table.droppedCount === 0) return undefined;
     let soonest: Segment | undefined;
@@ -82,7 +83,10 @@ export class TtlVictims {
     }
   }
 
-  /** The record of a segment that expires first, 0 if none does; makes the segment's soonest expiry exact. */
+  /**
+   * Returns the segment's record that expires first, or 0 if none expires. Also makes the segment's soonest expiry
+   * exact.
+   */
   private soonestIn(segment: Segment): Location {
     let soonest = Infinity;
     let [location, hasRemains] = [0, false];

@@ -1,14 +1,14 @@
 /**
- * Where a page of a scan begins, in the order of tags and, under one tag, of keys.
+ * The position at which a scan page starts, ordered by tag and then by key.
  *
- *   cursor := tag(4 bytes, big-endian) key      behind `key` under `tag`, with its first key if `key` is empty
+ *   cursor := tag(4 bytes, big-endian) key      after `key` under `tag`, or at the tag's first key if `key` is empty
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 
 export interface ScanPosition {
   readonly tag: number;
-  /** Keys of the tag up to this one, in byte order, have been walked. */
+  /** The tag's keys up to this one, in byte order, have been visited. */
   readonly after: Uint8Array;
 }
 
@@ -22,7 +22,10 @@ export function encodePosition({ tag, after }: ScanPosition): Uint8Array {
   return concatBytes([head, after]);
 }
 
-/** An empty cursor is that of the first page. @throws MalformedBytes */
+/**
+ * Decodes a cursor. An empty one denotes the first page.
+ * @throws MalformedBytes
+ */
 export function decodePosition(cursor: Uint8Array): ScanPosition {
   if (cursor.length === 0) return START;
   if (cursor.length < TAG_BYTES) throw new MalformedBytes('a cursor that no scan has given');

@@ -1,8 +1,11 @@
 /**
- * One page of a scan over a segment store, in tag order (scan.ts says why a key that is there throughout comes exactly once).
- * A page ends at its number of keys or bytes, even between keys of one tag, or when it has looked at enough of the index:
- * then it may be empty and is not the last. Other databases are left out, unless the prefix is of one (databases.ts).
- * In ecc mode it also ends before the first key whose bytes are elsewhere or damaged; `segmentsNeeded` tells what to fetch for the next.
+ * This module produces one page of a scan over a segment store. Pages follow tag order, which does not depend on the
+ * index's history (index/hash-index.ts), so a key that exists throughout is returned exactly once. A page ends at its
+ * key or byte limit, even between keys of one tag. It also ends when it has examined enough of the index, in which case
+ * it may be empty without being the last. Other databases are omitted unless the prefix belongs to one (databases.ts).
+ *
+ * In ecc mode a page also ends before the first key whose bytes are not local or are damaged; `segmentsNeeded` returns
+ * what to fetch for the next page.
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -19,7 +22,10 @@ import { timeLeftMs } from '../commands/write-options.js';
 export type ScanRequest = Extract<ReadRequest, { type: 'scan' }>;
 export type ScanReply = Extract<ReadReply, { type: 'scan' }>;
 
-/** @param nowMs tells the time left; what exists is decided by the store's clock. Everything in the reply is the caller's. */
+/**
+ * Returns one scan page. The caller owns everything in the reply.
+ * @param nowMs The time from which the remaining TTL is computed. The store's clock decides which keys exist.
+ */
 export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: number): ScanReply {
   const { partition } = store;
   const { index } = partition;
@@ -82,7 +88,7 @@ class Page {
     this.nowMs = nowMs;
   }
 
-  /** False when the page is full without the key. The first key always fits. */
+  /** Returns false if the page is full and the key was not added. The first key always fits. */
   add(key: Uint8Array): boolean {
     const { store, request, entries } = this;
     if (entries.length >= request.limit) return false;
@@ -108,7 +114,7 @@ class Page {
     return true;
   }
 
-  /** @param next where the next page begins; undefined: this one is the last. */
+  /** @param next The start of the next page, or undefined if this page is the last. */
   reply(next: ScanPosition | undefined): ScanReply {
     return { type: 'scan', entries: this.entries, cursor: next === undefined ? EMPTY_BYTES : encodePosition(next) };
   }

@@ -1,6 +1,7 @@
 /**
- * xxHash32 (Yann Collet) over memory that is aligned to 4 bytes, at 1-2 GB/s in plain JavaScript: checksums of segments and
- * snapshot frames, and the state hash. Against accidents, not against people.
+ * This module implements xxHash32 (Yann Collet) over 4-byte-aligned memory, at 1-2 GB/s in plain JavaScript. It
+ * provides the checksums of segments and snapshot frames, and the state hash. It detects accidental corruption, not
+ * attacks.
  */
 import { assert } from '../../base/assert.js';
 
@@ -14,7 +15,10 @@ const PRIME_5 = 0x165667b1;
 // but one (s390x), which is refused here instead of being wrong later.
 assert(new Uint8Array(new Int32Array([1]).buffer)[0] === 1, 'dcache runs on little-endian machines');
 
-/** Hash of the first `length` bytes, a multiple of 4 as is the offset of `bytes` in its buffer. Signed 32 bits. */
+/**
+ * Returns the signed 32-bit hash of the first `length` bytes. Both `length` and the offset of `bytes` in its buffer
+ * must be multiples of 4.
+ */
 export function hashBytes(bytes: Uint8Array, length: number, seed: number): number {
   assert((bytes.byteOffset & 3) === 0 && (length & 3) === 0, 'hashed bytes are whole words');
   return hashWords(new Int32Array(bytes.buffer, bytes.byteOffset, length >>> 2), seed);
@@ -53,7 +57,7 @@ function rotate(value: number, bits: number): number {
   return (value << bits) | (value >>> (32 - bits));
 }
 
-/** Spreads each bit of a 32-bit integer over all of them. */
+/** Mixes a 32-bit integer so that each input bit affects all output bits. */
 export function avalanche(value: number): number {
   let hash = value;
   hash = Math.imul(hash ^ (hash >>> 15), PRIME_2);

@@ -1,10 +1,10 @@
 /**
- * Values too large for one record. The value lies in fragments 0..count-1, found in the index by (key, version, number);
- * the record under the key itself, the head, says where they belong together:
+ * This module handles values that are too large for one record. Such a value is stored in fragments 0..count-1, which
+ * the index finds by (key, version, number). The record under the key itself, the head, describes them:
  *
  *   version of the fragments 6 | count 4 | length of the whole value 6
  *
- * The head's own version may be newer: changing an expiry writes a new head over the same fragments.
+ * The head's own version may be newer, because changing the expiry writes a new head over the same fragments.
  */
 import { assert } from '../../base/assert.js';
 import { segmentOf } from './layout.js';
@@ -26,7 +26,7 @@ export function encodeHeadValue(head: HeadValue): Uint8Array {
   return bytes;
 }
 
-/** Reads the head's value in `view`, whose kind is `head`. */
+/** Decodes the value in `view`, which must be a head record. */
 export function decodeHeadValue(view: RecordView): HeadValue {
   const { bytes, keyEnd } = view;
   return {
@@ -37,15 +37,15 @@ export function decodeHeadValue(view: RecordView): HeadValue {
 }
 
 /**
- * Fragments whose head is not written yet: pieces of a large value under way, few and short-lived, so an object each. They
- * are in the index but belong to no visible value. The head's Put adopts them; the owner of an abandoned upload, or a
- * new primary, drops them.
+ * A fragment whose head is not written yet, which is a piece of a large value in flight. Such fragments are few and
+ * short-lived, so each has an object. They are in the index but belong to no visible value. The head's Put adopts them;
+ * the owner of an abandoned upload, or a new primary, drops them.
  */
 export interface HeadlessFragment {
   readonly tag: number;
   readonly location: number;
   readonly sizeBytes: number;
-  /** Version of the value that the fragment belongs to. */
+  /** The version of the value that the fragment belongs to. */
   readonly version: number;
 }
 
@@ -80,14 +80,14 @@ export class HeadlessFragments {
     this.totalBytes = 0;
   }
 
-  /** The fragments of the value written at `version` under these tags have their head: they are headless no more. */
+  /** Records that the fragments with these tags, of the value written at `version`, now have their head. */
   adopt(version: number, tags: ReadonlySet<number>): void {
     for (const fragment of this.byLocation.values()) {
       if (fragment.version === version && tags.has(fragment.tag)) this.forget(fragment.location);
     }
   }
 
-  /** Forgets a fragment that got its head or was removed; nothing happens for others. */
+  /** Forgets a fragment that got its head or was removed. Other locations are ignored. */
   forget(location: number): void {
     const fragment = this.byLocation.get(location);
     if (fragment === undefined) return;
@@ -102,7 +102,7 @@ export class HeadlessFragments {
     this.byLocation.set(to, { ...fragment, location: to });
   }
 
-  /** How much of each segment they are, by its number. */
+  /** Returns the bytes of headless fragments in each segment, by segment number. */
   bytesBySegment(): ReadonlyMap<number, number> {
     const bytes = new Map<number, number>();
     for (const { location, sizeBytes } of this.byLocation.values()) {
@@ -112,7 +112,7 @@ export class HeadlessFragments {
     return bytes;
   }
 
-  /** In order of location. */
+  /** Returns the fragments in order of location. */
   list(): HeadlessFragment[] {
     return [...this.byLocation.values()].sort((a, b) => (a.location >>> 0) - (b.location >>> 0));
   }

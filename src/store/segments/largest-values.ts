@@ -1,6 +1,7 @@
 /**
- * Which values take the most memory, without looking at all of them: each look reads through a few segments, chosen at random. So a value is found the
- * sooner the more of the memory is its own. What was found before is looked up again, since it may have ended or changed.
+ * This module finds the values that use the most memory without examining all of them. Each sampling pass scans a few
+ * random segments, so the more memory a value uses, the sooner it is found. Earlier results are looked up again,
+ * because they may have been deleted or changed.
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { isNumbered, RecordView } from './record.js';
@@ -12,18 +13,21 @@ export interface LargeValue {
   readonly valueBytes: number;
 }
 
-/** Read through in a look, which takes about a millisecond. */
+/** The number of segments scanned per pass, which takes about a millisecond. */
 const SEGMENTS_A_LOOK = 8;
-/** Kept from one look to the next. */
+/** The number of values kept from one pass to the next. */
 const MOST_VALUES = 32;
-/** Keys of a segment whose bytes are counted at a time. */
+/** The maximum number of a segment's keys whose bytes are tallied at a time. */
 const MOST_COUNTED = 8 * MOST_VALUES;
 
 export class LargestValues {
-  /** By key, as latin1. */
+  /** The sizes of the values found, by key in Latin-1. */
   private found = new Map<string, number>();
 
-  /** The largest that are known, the largest first. @param random from 0 to below 1 */
+  /**
+   * Runs one pass and returns the largest known values, largest first.
+   * @param random Returns a number from 0 up to but excluding 1.
+   */
   look(stores: readonly SegmentStore[], random: () => number): readonly LargeValue[] {
     const candidates = new Set(this.found.keys());
     const largestFirst = (a: LargeValue, b: LargeValue): number => b.valueBytes - a.valueBytes;
@@ -47,7 +51,10 @@ function isReadable(segment: Segment): boolean {
   return segment.isRaw && segment.length > 0;
 }
 
-/** Keys with the most bytes there. Fragments of one value, and buckets of one hash, add up. */
+/**
+ * Returns the keys with the most bytes in the segment. The fragments of one value, and the buckets of one hash, are
+ * added up.
+ */
 function largestIn(segment: Segment): readonly string[] {
   const record = new RecordView();
   let bytesOf = new Map<string, number>();

@@ -1,25 +1,28 @@
 /**
- * Where records may lie: segment numbers, their sizes, and locations as one 32-bit integer.
+ * This module defines where records can be stored: segment numbers, segment sizes, and locations as one 32-bit integer.
  *
- * A location is `segment << 16 | offset / 4`, a signed 32-bit integer that is never 0 (segment numbers begin at 1). Small
- * integers keep the index at 8 bytes a slot and never become heap numbers. The reach of one store follows from it:
- * 65,535 segments of at most 256 KiB, 16 GiB.
+ * A location is `segment << 16 | offset / 4`, a signed 32-bit integer that is never 0, because segment numbers start at
+ * 1. Small integers keep the index at 8 bytes per slot and never become heap numbers. This determines the capacity of
+ * one store: 65,535 segments of at most 256 KiB, or 16 GiB.
  *
- * The size of a segment is a fixed function of its number, and the lowest free number is taken first, so a store that
- * holds little holds small segments (docs/internals/storage.md).
+ * A segment's size is a fixed function of its number, and the lowest free number is used first, so a store that holds
+ * little has small segments (docs/internals/storage.md).
  */
 import { assert } from '../../base/assert.js';
 
-/** Records start at multiples of this. */
+/** The alignment of records. */
 export const UNIT_BYTES = 4;
-/** No record takes less, so a span of this many bytes holds the start of at most one: live bits are kept a span. */
+/**
+ * The minimum record size. A span of this many bytes therefore holds the start of at most one record, and there is one
+ * live bit per span.
+ */
 export const SPAN_BYTES = 16;
-/** Smallest piece of memory that a segment takes. */
+/** The smallest amount of memory that a segment allocates. */
 export const PAGE_BYTES = 4096;
 export const MAX_SEGMENTS = 0xffff;
 const MAX_SEGMENT_BYTES = UNIT_BYTES << 16;
 
-/** Names a record's place. Opaque outside the store; never 0. */
+/** The address of a record. It is opaque outside the store and never 0. */
 export type Location = number;
 
 export function locationAt(segment: number, offsetBytes: number): Location {
@@ -34,22 +37,28 @@ export function offsetOf(location: Location): number {
   return (location & 0xffff) << 2;
 }
 
-/** `count` segments of `bytes` each; the last step has no end. */
+/** A step of `count` segments of `bytes` each. The last step is unbounded. */
 interface SizeStep {
   readonly count: number;
   readonly bytes: number;
 }
 
-/** Sizes of the segments of one store, equal on every node that holds a copy of it. */
+/** The segment sizes of one store, which are the same on every node that holds a copy of it. */
 export class SegmentLayout {
-  /** Size of the largest segment. */
+  /** The size of the largest segment. */
   readonly largestBytes: number;
-  /** A value above this is written as fragments, which fill segments to the end where a large record leaves a gap. */
+  /**
+   * A value above this size is written as fragments, which fill segments to the end where a large record would leave a
+   * gap.
+   */
   readonly fragmentAboveBytes: number;
   private readonly firstNumbers: readonly number[];
   private readonly sizes: readonly number[];
 
-  /** @param steps sizes are powers of two from 4 KiB to 256 KiB and ascend; every step but the last has a count. */
+  /**
+   * @param steps The size steps. Sizes are ascending powers of two from 4 KiB to 256 KiB, and every step but the last
+   *   has a count.
+   */
   constructor(steps: readonly SizeStep[]) {
     let number = 1;
     const firstNumbers: number[] = [];
@@ -66,21 +75,21 @@ export class SegmentLayout {
     this.fragmentAboveBytes = this.largestBytes / 16;
   }
 
-  /** Size of segment `number`, 1..MAX_SEGMENTS. */
+  /** Returns the size of segment `number`, which is in 1..MAX_SEGMENTS. */
   sizeBytes(number: number): number {
     let step = this.sizes.length - 1;
     while (step > 0 && number < (this.firstNumbers[step] ?? 0)) step--;
     return this.sizes[step] ?? this.largestBytes;
   }
 
-  /** Lowest segment number whose size is at least `bytes`, which is at most `largestBytes`. */
+  /** Returns the lowest segment number with a size of at least `bytes`, which must not exceed `largestBytes`. */
   firstOfSize(bytes: number): number {
     assert(bytes <= this.largestBytes, 'a record fits the largest segment');
     const step = this.sizes.findIndex((size) => size >= bytes);
     return this.firstNumbers[step] ?? 1;
   }
 
-  /** Size of the segment that a store opens next when it already holds `heldBytes` in segments. */
+  /** Returns the size of the segment that a store opens next when it already holds `heldBytes` in segments. */
   sizeAtBytes(heldBytes: number): number {
     let covered = 0;
     for (let step = 0; step < this.sizes.length - 1; step++) {
@@ -92,7 +101,10 @@ export class SegmentLayout {
   }
 }
 
-/** docs/internals/storage.md: 16 of 4 KiB, 16 of 16 KiB, 32 of 64 KiB, then 256 KiB. */
+/**
+ * The standard layout (docs/internals/storage.md): 16 segments of 4 KiB, 16 of 16 KiB, 32 of 64 KiB, and then 256 KiB
+ * each.
+ */
 export const STANDARD_LAYOUT = new SegmentLayout([
   { count: 16, bytes: 4 * 1024 },
   { count: 16, bytes: 16 * 1024 },

@@ -1,7 +1,7 @@
 /**
- * What changes a store, with every location decided. Two things speak this language: the planner, which decides, and
- * PartitionStore, which carries out. In raft mode they are wired together; in ecc mode the primary's log stands
- * between them, and every member carries out the same commands.
+ * This module defines the commands that change a store, with every location already decided. The planner issues them
+ * and PartitionStore executes them. In raft mode the two are wired together directly. In ecc mode the primary's log
+ * lies between them, and every member executes the same commands.
  */
 import type { Location } from './layout.js';
 import type { RecordRefs } from './record.js';
@@ -10,23 +10,29 @@ import type { Head } from './segment.js';
 export type RemoveReason = 'delete' | 'expire' | 'evict';
 
 export interface LocationCommands {
-  /** What `work` commands is one step for whoever follows: it has records of `bytes` in all, at most, for which there is space. */
+  /**
+   * Makes the commands that `work` issues one atomic step for replicas. Their records total at most `bytes`, for which
+   * there must be space.
+   */
   together(bytes: number, work: () => void): void;
-  /** Segment `segment`, which is free, becomes open and empty, for the records of `head`. */
+  /** Opens the free segment `segment`, empty, for the records of `head`. */
   open(segment: number, head: Head): void;
   /**
-   * The record whose bytes are at `to` in an open segment becomes visible under `tag`, and `supersedes` (borrowed) end.
-   * The head of a large value makes the fragments of its version visible.
+   * Makes the record at `to` in an open segment visible under `tag`, and removes the records in `supersedes`, which is
+   * borrowed. The head of a large value makes the fragments of its version visible.
    */
   put(to: Location, tag: number, supersedes: RecordRefs): void;
-  /** The record at `from` has been copied to `to`, byte for byte, and is found there from now on (I1). */
+  /** Redirects a record from `from` to its byte-for-byte copy at `to` (I1). */
   move(to: Location, from: Location, tag: number, sizeBytes: number): void;
-  /** These records (borrowed) end. */
+  /** Removes these records. The list is borrowed. */
   remove(records: RecordRefs, reason: RemoveReason): void;
-  /** An open segment takes no more records. In raft mode `stripe` is NO_STRIPE. */
+  /** Seals an open segment, which then accepts no more records. In raft mode `stripe` is NO_STRIPE. */
   seal(segment: number, stripe: number): void;
-  /** A sealed segment without live records is given up; its number is free. */
+  /** Releases a sealed segment that has no live records, and frees its number. */
   release(segment: number): void;
-  /** ecc mode: a sealed segment whose bytes nobody has any more is given up; `records` (borrowed, sizes unknown) are all that it held. */
+  /**
+   * In ecc mode, abandons a sealed segment whose bytes no node has any more. `records` lists everything that it held;
+   * it is borrowed, and its sizes are unknown.
+   */
   lose(segment: number, records: RecordRefs): void;
 }

@@ -1,10 +1,11 @@
 /**
- * The records of one store: segments, the index over them, and the commands that change both. Every location is given, nothing
- * is decided here. Replicas that carry out the same commands hold byte-identical stores, on which `hashOfPartition` agrees,
- * though the memory under them, the phase of the index and the pins differ.
+ * This module holds the records of one store: the segments, the index over them, and the commands that change both.
+ * Every location is given by the caller, and nothing is decided here. Replicas that execute the same commands hold
+ * byte-identical stores with the same `hashOfPartition`, although their underlying memory, index growth phase and pins
+ * differ.
  *
- * Appending bytes to an open segment (`append`, `appendCopy`, `appendMove`) and making the record visible (`put`, `move`) are two
- * steps, because in ecc mode a log lies between them: an uncommitted suffix is taken back by `rewind`.
+ * Appending bytes to an open segment (`append`, `appendCopy`, `appendMove`) and making the record visible (`put`,
+ * `move`) are two steps, because in ecc mode a log lies between them. `rewind` rolls back an uncommitted suffix.
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -29,7 +30,9 @@ import type { Head, Segment } from './segment.js';
 import { type SealedListing, type SegmentFacts, type SegmentImage, SegmentTable } from './segment-table.js';
 import type { SlabPool } from './slab-pool.js';
 
-/** What a transfer begins with. `opened` is the largest serial; `headless` the fragments without a head. */
+/**
+ * The initial state of a transfer. `opened` is the largest serial, and `headless` lists the fragments without a head.
+ */
 export interface TransferStart {
   readonly opened: number;
   readonly open: readonly SegmentImage[];
@@ -43,24 +46,27 @@ export class PartitionStore implements LocationCommands {
   index = new HashIndex();
   readonly headless = new HeadlessFragments();
   /**
-   * At or before the soonest expiry of every segment. Lowered here whenever a record gets a place, raised by the search for due
-   * segments; no part of the state: 0 only costs a search.
+   * A lower bound on the earliest expiry time of every segment. It is lowered here whenever a record is placed, and
+   * raised by the search for due segments. It is not part of the state: a value of 0 only costs a search.
    */
   nothingDueBeforeMs = 0;
-  /** The record that the last look-up found. Valid until the next look-up or change. */
+  /** The record that the last lookup found. It is valid until the next lookup or change. */
   readonly found = new RecordView();
-  /** After a look-up that found nothing: a record with the same tag whose bytes are not here, 0 if there is none. */
+  /** After a failed lookup, the location of a non-local record with the same tag, or 0 if there is none. */
   unsettled: Location = 0;
   /**
-   * A flush has ended the keys whose value has a lower version: no look-up finds them, and they count for nothing. Their records stay until the expirer
-   * has come by.
+   * Keys whose value has a lower version have been flushed: no lookup finds them, and they are not counted. Their
+   * records stay until the expirer reaches them.
    */
   liveFrom = 0;
-  /** Numbers of the segments that may hold such records. */
+  /** The numbers of the segments that may hold flushed records. */
   readonly flushedIn = new Set<number>();
-  /** Whether what is sealed is checked before it is read, moved or released: at a primary of ecc mode, where it can be rebuilt. */
+  /**
+   * Whether sealed data is verified before it is read, moved or released. This is set at a primary in ecc mode, where
+   * the data can be rebuilt.
+   */
   checksBytes = false;
-  /** A segment was not what was sealed; its bytes have been dropped. */
+  /** Called when a segment has failed verification and its bytes have been dropped. */
   onDamaged: (number: number) => void = () => undefined;
   private readonly scratch = new RecordView();
   private askedKey: Uint8Array = EMPTY_BYTES;
@@ -73,8 +79,8 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * The tag of `key`, whose bytes never change. Of the key that was asked for last it is known: a request looks several times in its turn,
-   * and hashing is the larger part of a look-up.
+   * Returns the tag of `key`, whose bytes must never change. The last key's tag is cached, because a request looks its
+   * key up several times in a row and hashing is most of the cost of a lookup.
    */
   keyTag(key: Uint8Array): number {
     if (key !== this.askedKey) {
@@ -84,7 +90,10 @@ export class PartitionStore implements LocationCommands {
     return this.askedTag;
   }
 
-  /** Location of the record of `key[start..end)`, described in `found`; 0 if there is none, and see `unsettled`. */
+  /**
+   * Returns the location of the record for `key[start..end)` and describes it in `found`. Returns 0 if there is none;
+   * see `unsettled`.
+   */
   find(tag: number, key: Uint8Array, start: number, end: number): Location {
     const { index, found, table } = this;
     this.unsettled = 0;
@@ -101,7 +110,10 @@ export class PartitionStore implements LocationCommands {
     return 0;
   }
 
-  /** Location of fragment or bucket `number` of the value that `key` took at `version`, described in `found`; 0 if none. */
+  /**
+   * Returns the location of fragment or bucket `number` of the value that `key` received at `version`, and describes it
+   * in `found`. Returns 0 if there is none.
+   */
   findFragment(key: Uint8Array, keyTag: number, version: number, number: number): Location {
     const tag = this.hash.fragmentTag(keyTag, version, number);
     const found = this.found;
@@ -119,18 +131,21 @@ export class PartitionStore implements LocationCommands {
     return 0;
   }
 
-  /** Describes the record at `location`, whose bytes are here, in `view`. */
+  /** Reads the local record at `location` into `view`. */
   readAt(location: Location, view: RecordView): void {
     view.read(this.table.get(segmentOf(location)).bytes, offsetOf(location));
   }
 
-  /** The tag under which the record in `view` is indexed. */
+  /** Returns the tag under which the record in `view` is indexed. */
   tagOf(view: RecordView): number {
     const keyTag = this.hash.keyTag(view.bytes, view.keyStart, view.keyEnd);
     return isNumbered(view.kind) ? this.hash.fragmentTag(keyTag, view.version, view.number) : keyTag;
   }
 
-  /** Writes a record at the end of an open segment with room for it. Not visible before `put`. Copies its arguments. */
+  /**
+   * Appends a record to an open segment that has space for it, copying the arguments. The record is not visible before
+   * `put`.
+   */
   append(
     segmentNumber: number,
     kind: RecordKind,
@@ -148,7 +163,7 @@ export class PartitionStore implements LocationCommands {
     return locationAt(segmentNumber, at);
   }
 
-  /** Writes the bytes of a whole record, as `append` does. Copies `record`. */
+  /** Appends a copy of an encoded record, as `append` does. */
   appendCopy(segmentNumber: number, record: Uint8Array): Location {
     const segment = this.table.get(segmentNumber);
     const at = this.table.grow(segment, record.length);
@@ -156,7 +171,7 @@ export class PartitionStore implements LocationCommands {
     return locationAt(segmentNumber, at);
   }
 
-  /** Writes the record of `sizeBytes` at `from` once more, as `append` does, for it to be moved. */
+  /** Appends a copy of the record of `sizeBytes` at `from`, as `append` does, in order to move it. */
   appendMove(segmentNumber: number, from: Location, sizeBytes: number): Location {
     const source = this.table.get(segmentOf(from));
     const segment = this.table.get(segmentNumber);
@@ -165,7 +180,7 @@ export class PartitionStore implements LocationCommands {
     return locationAt(segmentNumber, at);
   }
 
-  /** Takes back, and zeroes, what was appended to an open segment from `length` on and never put. */
+  /** Rolls back and zeroes the bytes of an open segment from `length` on, which were appended but never put. */
   rewind(segmentNumber: number, length: number): void {
     this.table.rewind(segmentNumber, length);
   }
@@ -183,12 +198,14 @@ export class PartitionStore implements LocationCommands {
     if (this.checksBytes) this.table.noteBytes(this.table.get(number));
   }
 
-  /** Frees bytes and number at once: in raft mode, and where a release is applied. */
+  /** Frees a segment's bytes and number immediately. It is used in raft mode, and where a release is applied. */
   release(number: number): void {
     this.table.release(number);
   }
 
-  /** Where a release is decided, in ecc mode: bytes and number stay until `finishRelease`. */
+  /**
+   * Starts a release at the node that decides it, in ecc mode. The bytes and number are retained until `finishRelease`.
+   */
   beginRelease(number: number): void {
     this.table.beginRelease(number);
   }
@@ -197,13 +214,16 @@ export class PartitionStore implements LocationCommands {
     this.table.finishRelease(number);
   }
 
-  /** The records of a segment whose bytes are nowhere any more end, and it is free at once: where a loss is applied. */
+  /** Applies a loss: removes the records of a segment whose bytes exist nowhere, and frees it immediately. */
   lose(number: number, records: RecordRefs): void {
     this.beginLoss(number, records);
     this.table.finishRelease(number);
   }
 
-  /** Where a loss is decided: the number stays until `finishRelease`. Returns the bytes of the records that were live. */
+  /**
+   * Starts a loss at the node that decides it. The number is retained until `finishRelease`. Returns the bytes of the
+   * records that were live.
+   */
   beginLoss(number: number, records: RecordRefs): number {
     for (let i = 0; i < records.count; i++) {
       const location = records.location(i);
@@ -214,7 +234,7 @@ export class PartitionStore implements LocationCommands {
     return this.table.beginLoss(number);
   }
 
-  /** Lists everything that the index names in these segments. Goes through all of the index. */
+  /** Yields every index entry that points into these segments. It traverses the whole index. */
   *recordsIn(numbers: ReadonlySet<number>): IterableIterator<{ readonly tag: number; readonly location: Location }> {
     const cursor = new IndexCursor();
     for (let more = this.index.seek(cursor, FIRST_TAG); more; more = this.index.advance(cursor)) {
@@ -222,25 +242,25 @@ export class PartitionStore implements LocationCommands {
     }
   }
 
-  /** Numbers of the segments whose release has begun, ascending. */
+  /** Returns the numbers of the segments whose release has started, in ascending order. */
   releasingNumbers(): number[] {
     return [...this.table.all()].filter(({ state }) => state === 'releasing').map(({ number }) => number);
   }
 
-  /** The sealed segments that hold something, in order of number. */
+  /** Returns the sealed segments that hold something, in order of number. */
   sealedListings(): SealedListing[] {
     const sealed = [...this.table.all()].filter(({ state }) => state === 'sealed');
     return sealed.map(({ number, checksum }) => ({ number, checksum }));
   }
 
-  /** Drops the raw bytes of a sealed segment that is folded; its records stay in the index. */
+  /** Drops the raw bytes of a sealed segment that has been folded. Its records stay in the index. */
   dropBytes(number: number): void {
     this.table.dropBytes(number);
   }
 
   /**
-   * Whether the bytes of a sealed segment are those that were sealed; if not, they are dropped, and can be rebuilt. Always true
-   * where that is not checked: in raft mode, where replicas must decide alike and none can rebuild.
+   * Returns whether a sealed segment's bytes match its checksum. If not, they are dropped and can be rebuilt. It is
+   * always true where bytes are not verified, as in raft mode, where replicas must decide alike and none can rebuild.
    */
   isIntact({ number, isRaw, bytes, length, checksum }: Segment): boolean {
     if (!this.checksBytes) return true;
@@ -252,8 +272,8 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * Whether the record at `location` is here as it was written. If a bit of it has flipped since its segment was sealed, the segment is
-   * dropped, and can be rebuilt. An open segment has nothing to hold it against.
+   * Returns whether the record at `location` is local and intact. If one of its bits has flipped since the segment was
+   * sealed, the segment is dropped and can be rebuilt. An open segment has no checksum to verify against.
    */
   isReadable(location: Location): boolean {
     const segment = this.table.get(segmentOf(location));
@@ -269,9 +289,9 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * Whether a record begins at `offset`, as `view` has read it there, and is as it was written. Work that goes from record to record over many
-   * turns is led astray when a bit flips, in a length, after the segment was held against its checksum. Then wrong bytes are dropped, if
-   * they have not been mended since, and whoever asks begins the segment anew.
+   * Returns whether an intact record starts at `offset`, as read into `view`. A traversal that spans many event-loop
+   * iterations goes astray if a bit flips in a length after the segment was verified. The corrupt bytes are then
+   * dropped, unless they have been repaired since, and the caller restarts the segment.
    */
   isRecordAt(segment: Segment, offset: number, view: RecordView): boolean {
     const location = locationAt(segment.number, offset);
@@ -284,19 +304,19 @@ export class PartitionStore implements LocationCommands {
     return false;
   }
 
-  /** A segment that was just sealed is the one of this checksum, and its bytes here are not: they are dropped. */
+  /** Adopts the given checksum for a just-sealed segment whose local bytes do not match it, and drops those bytes. */
   adoptSeal(number: number, checksum: number): void {
     this.dropBytes(number);
     this.table.get(number).checksum = checksum;
   }
 
-  /** Gives the bytes of a segment back that were dropped. Copies `bytes`, which have to match its checksum. */
+  /** Restores the dropped bytes of a segment. It copies `bytes`, which must match the checksum. */
   restoreBytes(number: number, bytes: Uint8Array): void {
     this.table.restoreBytes(number, bytes);
     this.onBytesBack(number);
   }
 
-  /** As SegmentTable's. */
+  /** Restores a segment's bytes through `read`, like the SegmentTable method of the same name. */
   readBytes(number: number, read: (target: Uint8Array) => boolean): void {
     if (this.table.readBytes(number, read)) this.onBytesBack(number);
   }
@@ -306,7 +326,7 @@ export class PartitionStore implements LocationCommands {
     this.nothingDueBeforeMs = Math.min(this.nothingDueBeforeMs, dueMs);
   }
 
-  /** Gives everything up: the store is as new. Not while a SegmentStore decides for it. */
+  /** Resets the store to empty. It must not be called while a SegmentStore decides for it. */
   clear(): void {
     this.table.clear();
     this.headless.clear();
@@ -346,8 +366,8 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * As `move`, of a record whose segment is not here yet and will come without it: a learner's store, which has the segments of
-   * its primary one after the other.
+   * Like `move`, for a record whose source segment has not arrived yet and will arrive without it. This happens in a
+   * learner's store, which receives its primary's segments one by one.
    */
   moveIn(to: Location, from: Location, tag: number, sizeBytes: number): void {
     this.index.insert(tag, to);
@@ -362,8 +382,9 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * Begins to fill an empty store with the segments of another replica: the open ones at once, sealed ones by `restoreSegment`
-   * in any order, with location commands in between. Copies all. False as `restoreSegment` says.
+   * Starts to fill an empty store with another replica's segments. The open ones are restored immediately, and sealed
+   * ones later by `restoreSegment`, in any order and interleaved with location commands. It copies everything, and
+   * returns false in the same cases as `restoreSegment`.
    */
   beginTransfer({ opened, open, headless }: TransferStart): boolean {
     assert(this.table.opened === 0, 'a transfer fills an empty store');
@@ -373,10 +394,10 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * Rebuilds one segment of another replica: its bytes, and in the index those of its records that are live. Copies all.
-   * False if the checksum does not match, a record does not end within the segment, or the live ones do not add up to `liveBytes`;
-   * the store is then not to be used.
-   * @param isVerified whoever brought the bytes has checked them.
+   * Restores one segment of another replica: copies its bytes and indexes its live records. Returns false if the
+   * checksum does not match, a record extends beyond the segment, or the live records do not add up to `liveBytes`. The
+   * store must not be used after that.
+   * @param isVerified Whether the caller has already verified the bytes.
    */
   restoreSegment(image: SegmentImage, isVerified = false): boolean {
     const segment = this.table.restore(image);
@@ -387,8 +408,10 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * The same of a sealed segment whose bytes are coded elsewhere. False if the records are not those that are live.
-   * @param records as `liveRecords` gives them. @param length bytes of the segment.
+   * Like `restoreSegment`, for a sealed segment whose bytes are erasure-coded elsewhere. Returns false if the given
+   * records are not the live ones.
+   * @param records The records as `liveRecords` returns them.
+   * @param length The length of the segment in bytes.
    */
   restoreFolded(facts: SegmentFacts, length: number, records: Int32Array): boolean {
     const segment = this.table.restoreDropped(facts, length);
@@ -401,14 +424,14 @@ export class PartitionStore implements LocationCommands {
   }
 
   /**
-   * The same of a sealed segment whose bytes have come with it, have been held against its checksum and are coded here: they are only read
-   * from the image, and not kept. False as `restoreSegment` says.
+   * Like `restoreSegment`, for a sealed segment whose verified bytes came with it and are erasure-coded here. The bytes
+   * are only read from the image and are not kept. Returns false in the same cases.
    */
   restoreCoded(image: SegmentImage): boolean {
     return this.indexLive(this.table.restoreDropped(image, image.bytes.length), image.bytes);
   }
 
-  /** Tag and location of each live record of a segment whose bytes are here, one after the other in order of place. */
+  /** Returns the tag and location of each live record of a local segment, as consecutive pairs in offset order. */
   liveRecords(number: number): Int32Array<ArrayBuffer> {
     const segment = this.table.get(number);
     assert(segment.isRaw, 'records are read where their bytes are');
@@ -421,13 +444,13 @@ export class PartitionStore implements LocationCommands {
     return Int32Array.from(found);
   }
 
-  /** Ends a restore. `opened` is the largest serial; `headless` the fragments without a head. */
+  /** Finishes a restore. `opened` is the largest serial, and `headless` lists the fragments without a head. */
   restoreCounters(opened: number, headless: readonly HeadlessFragment[]): void {
     this.table.restoreOpened(opened);
     for (const fragment of headless) this.headless.add(fragment);
   }
 
-  /** Indexes the live records of a segment, of which these are the bytes. False if they are not what the segment says of itself. */
+  /** Indexes the live records in a segment's bytes. Returns false if they do not match the segment's metadata. */
   private indexLive(segment: Segment, bytes: Uint8Array): boolean {
     const record = this.scratch;
     let liveBytes = 0;
@@ -455,12 +478,12 @@ export class PartitionStore implements LocationCommands {
     if (this.headless.count > 0) this.headless.forget(location);
   }
 
-  /** Whether the key that begins with the record was flushed. */
+  /** Returns whether the record is the first record of a flushed key. */
   isFlushed(record: RecordView): boolean {
     return record.version < this.liveFrom && beginsKey(record.kind);
   }
 
-  /** Ends all keys whose value has a lower version; 0: nothing is left of those. */
+  /** Flushes all keys whose value has a version below `liveFrom`. 0 means that no flushed record remains. */
   flush(liveFrom: number): void {
     this.liveFrom = liveFrom;
     this.flushedIn.clear();

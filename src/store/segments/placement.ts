@@ -1,7 +1,7 @@
 /**
- * Decides where records go: to the end of an open segment, of which there are two, one for writes and one for records that
- * cleaning and eviction move. Kept apart, records that survive collect in segments that then hardly need cleaning.
- * A function of the requests in their order, so replicas in raft mode place alike without being told.
+ * This module decides where records go: to the end of one of two open segments, one for writes and one for the records
+ * that cleaning and eviction move. Keeping them apart collects long-lived records in segments that then hardly need
+ * cleaning. Placement is a function of the request sequence, so replicas in raft mode place alike without coordination.
  */
 import { assert } from '../../base/assert.js';
 import type { LocationCommands } from './location-commands.js';
@@ -13,7 +13,7 @@ export class Placement {
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly cap: MemoryCap;
-  /** Numbers of the open segments, 0 for none. */
+  /** The numbers of the open segments; 0 for none. */
   private readonly heads: Record<Head, number> = { write: 0, move: 0 };
 
   constructor(store: PartitionStore, commands: LocationCommands, cap: MemoryCap) {
@@ -31,7 +31,7 @@ export class Placement {
     this.heads.move = move;
   }
 
-  /** Goes on with the open segments of a store that another placement has left. */
+  /** Continues with the open segments that another Placement has left in the store. */
   adopt(): void {
     const open = [...this.store.table.all()].filter((segment) => segment.state === 'open');
     assert(open.length <= 2, 'a store has at most one open segment a head');
@@ -42,18 +42,18 @@ export class Placement {
     this.restore(write?.number ?? 0, move?.number ?? 0);
   }
 
-  /** Bytes left in the open segment of `head`, 0 if there is none. */
+  /** Returns the bytes left in the open segment of `head`, or 0 if there is none. */
   availableBytes(head: Head): number {
     const number = this.heads[head];
     return number === 0 ? 0 : this.store.table.get(number).availableBytes;
   }
 
-  /** Whether `place` would succeed. */
+  /** Returns whether `place` would succeed. */
   canPlace(head: Head, sizeBytes: number): boolean {
     return this.sharesHead(head, sizeBytes) || this.hasPlace(head, sizeBytes, head === 'move');
   }
 
-  /** Whether a record that is only moved may be placed at `head`, which may be that for writes. */
+  /** Returns whether a record that is only being moved may be placed at `head`, which may be the write head. */
   canMoveTo(head: Head, sizeBytes: number): boolean {
     return this.hasPlace(head, sizeBytes, true);
   }
@@ -64,7 +64,10 @@ export class Placement {
     return number !== 0 && this.cap.mayOpen(this.store.table.layout.sizeBytes(number), forMoves);
   }
 
-  /** The open segment to append `sizeBytes` to; seals the one that is too full and opens another if need be. */
+  /**
+   * Returns the open segment to append `sizeBytes` to. If necessary, it seals the segment that is too full and opens
+   * another.
+   */
   place(head: Head, sizeBytes: number): number {
     if (this.availableBytes(head) >= sizeBytes) return this.heads[head];
     if (this.sharesHead(head, sizeBytes)) return this.heads.write;
@@ -76,14 +79,17 @@ export class Placement {
     return number;
   }
 
-  /** Where memory is shared and no segment may be opened for moves, they go to that for writes: better mixed than never cleaned. */
+  /**
+   * If memory is shared and no segment may be opened for moves, moved records go to the write segment. Mixing them is
+   * better than never cleaning.
+   */
   private sharesHead(head: Head, sizeBytes: number): boolean {
     if (this.cap.isLimited || head === 'write' || this.availableBytes('write') < sizeBytes) return false;
     const number = this.store.table.lowestFree(sizeBytes);
     return number === 0 || !this.cap.mayOpen(this.store.table.layout.sizeBytes(number), true);
   }
 
-  /** Closes the open segment of `head`, if there is one that holds records. */
+  /** Seals the open segment of `head`, if there is one and it holds records. */
   seal(head: Head): boolean {
     const number = this.heads[head];
     if (number === 0 || this.store.table.get(number).length === 0) return false;

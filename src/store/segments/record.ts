@@ -1,34 +1,36 @@
 /**
- * A record as it lies in a segment:
+ * This module defines the encoding of a record in a segment:
  *
  *   flags 1 | key length varint | value length varint | version 6 | [expiry 6] | [fragment number 4] | key | value | zeros
  *
- * Of the first record of a collection the highest three bits of the flags say which kind it is (collection.ts).
- * Integers are little-endian. At most 12 bytes of header without expiry for keys below 16 KiB and values below 2 MiB.
- * A record takes a multiple of 4 bytes, at least 16. Flags are never 0, so zeros after the last record read as an end.
- * Records are never changed in place: sealed segments are checksummed and coded.
+ * In the first record of a collection, the highest three bits of the flags give its kind (collection.ts). Integers are
+ * little-endian. Without an expiry, the header takes at most 12 bytes for keys below 16 KiB and values below 2 MiB. A
+ * record takes a multiple of 4 bytes, and at least 16. Flags are never 0, so the zeros after the last record read as
+ * the end. Records are never changed in place, because sealed segments are checksummed and erasure-coded.
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { SPAN_BYTES, UNIT_BYTES } from './layout.js';
 
 /**
- * `value`: key and its value. `head`: key and the description of fragments. `fragment`: one piece of a large value. `packed`: key and its value as
- * compression/value-packer.ts has it.
+ * The record kinds for strings. `value` holds a key and its value, `head` a key and the description of its fragments,
+ * and `fragment` one piece of a large value. `packed` holds a key and its value as compressed by
+ * compression/value-packer.ts.
  */
 export const RECORD_VALUE = 1;
 export const RECORD_HEAD = 2;
 export const RECORD_FRAGMENT = 3;
 export const RECORD_PACKED = 9;
 /**
- * Of a hash (hashes/). `hash`: key and all of its fields. `hash head`: key and the description of buckets. `bucket`: some of the fields, or a piece
- * of these. `remains`: what the head of a hash said that has ended, until its buckets are cleared; no key begins with it.
+ * The record kinds for hashes (hashes/). `hash` holds a key and all its fields, `hash head` a key and the description
+ * of its buckets, and `bucket` some of the fields or a piece of them. A lazy-free record holds the contents of a
+ * deleted hash's head until its buckets are removed, and is not the first record of any key.
  */
 export const RECORD_HASH = 17;
 export const RECORD_HASH_HEAD = 18;
 export const RECORD_BUCKET = 19;
 export const RECORD_LAZY_FREE = 27;
-/** Of the first record of a key. */
+/** The kinds that the first record of a key can have. */
 export type KeyRecordKind =
   | typeof RECORD_VALUE
   | typeof RECORD_HEAD
@@ -42,20 +44,20 @@ const HAS_EXPIRY = 4;
 const COLLECTION_SHIFT = 5;
 const TWO_16 = 2 ** 16;
 const TWO_32 = 2 ** 32;
-/** Versions and times are 48-bit: 89 centuries of milliseconds. */
+/** The maximum version or time. Both have 48 bits, which is 89 centuries of milliseconds. */
 export const MAX_48_BITS = 2 ** 48 - 1;
 
-/** Whether it is what a key begins with, and not found by a head. */
+/** Returns whether this kind is the first record of a key, rather than one found through a head. */
 export function beginsKey(kind: RecordKind): kind is KeyRecordKind {
   return (kind & 3) !== 3;
 }
 
-/** Whether it is found by its number, through a head. */
+/** Returns whether this kind is found by its number, through a head. */
 export function isNumbered(kind: RecordKind): kind is typeof RECORD_FRAGMENT | typeof RECORD_BUCKET {
   return (kind & 11) === 3;
 }
 
-/** Whether it describes records that are found by their numbers (fragments.ts). */
+/** Returns whether this kind describes records that are found by their numbers (fragments.ts). */
 export function isHead(kind: RecordKind): boolean {
   return kind === RECORD_HEAD || kind === RECORD_HASH_HEAD || kind === RECORD_LAZY_FREE;
 }
@@ -68,13 +70,16 @@ function headerBytes(kind: RecordKind, keyBytes: number, valueBytes: number, exp
   return 7 + varintBytes(keyBytes) + varintBytes(valueBytes) + (expires ? 6 : 0) + (isNumbered(kind) ? 4 : 0);
 }
 
-/** Bytes that a record takes in a segment. */
+/** Returns the bytes that a record takes in a segment. */
 export function recordBytes(kind: RecordKind, keyBytes: number, valueBytes: number, expires: boolean): number {
   const bytes = headerBytes(kind, keyBytes, valueBytes, expires) + keyBytes + valueBytes;
   return Math.max(SPAN_BYTES, (bytes + UNIT_BYTES - 1) & -UNIT_BYTES);
 }
 
-/** Largest value that a record of at most `availableBytes` can hold, or a negative number. */
+/**
+ * Returns the size of the largest value that fits in a record of at most `availableBytes`, or a negative number if none
+ * does.
+ */
 export function largestValueBytes(
   kind: RecordKind,
   keyBytes: number,
@@ -84,7 +89,7 @@ export function largestValueBytes(
   return (availableBytes & -UNIT_BYTES) - headerBytes(kind, keyBytes, availableBytes, expires) - keyBytes;
 }
 
-/** Writes a record at `at` of `target`, which has room and is zero there; returns the bytes it takes. */
+/** Writes a record to `target` at `at`, where there must be enough zeroed space. Returns the record's size. */
 export function writeRecord(
   target: Uint8Array,
   at: number,
@@ -118,28 +123,29 @@ export function writeRecord(
 }
 
 /**
- * A record read in place. One instance is reused for many records, so reading allocates nothing: a caller that needs a
- * field later copies it first. `bytes` is borrowed from the segment and valid until the next change to the store.
+ * A record that is read in place. One instance is reused for many records, so reading allocates nothing; a caller that
+ * needs a field later must copy it first. `bytes` is borrowed from the segment and is valid until the next change to
+ * the store.
  */
 export class RecordView {
   bytes: Uint8Array = EMPTY_BYTES;
   kind: RecordKind = RECORD_VALUE;
-  /** Bytes that the record takes in its segment. */
+  /** The bytes that the record takes in its segment. */
   sizeBytes = 0;
   keyStart = 0;
   keyEnd = 0;
   valueEnd = 0;
   version = 0;
-  /** 0: never. */
+  /** The expiry time, or 0 if the record never expires. */
   expiresAtMs = 0;
-  /** Of a fragment or bucket; of the first record of a collection its kind; else 0. */
+  /** The number of a fragment or bucket, the collection kind in the first record of a collection, and otherwise 0. */
   number = 0;
 
   get valueBytes(): number {
     return this.valueEnd - this.keyEnd;
   }
 
-  /** Reads the record at `at`, where one begins. */
+  /** Reads the record that starts at `at`. */
   read(bytes: Uint8Array, at: number): void {
     this.bytes = bytes;
     const flags = bytes[at] ?? 0;
@@ -180,7 +186,10 @@ export class RecordView {
     this.sizeBytes = Math.max(SPAN_BYTES, (this.valueEnd - at + UNIT_BYTES - 1) & -UNIT_BYTES);
   }
 
-  /** Whether it ends within `length` bytes. What comes from elsewhere need not: key and value are not to be looked at then. */
+  /**
+   * Returns whether the record ends within `length` bytes. Data from another source may not, and its key and value must
+   * not be accessed then.
+   */
   endsWithin(length: number): boolean {
     return this.keyStart <= this.keyEnd && this.keyEnd <= this.valueEnd && this.valueEnd <= length;
   }
@@ -193,20 +202,23 @@ export class RecordView {
     return true;
   }
 
-  /** The key, borrowed: valid until the next change to the store. */
+  /** Returns the key, which is borrowed until the next change to the store. */
   key(): Uint8Array {
     return this.bytes.subarray(this.keyStart, this.keyEnd);
   }
 
-  /** The value, borrowed: valid until the next change to the store. */
+  /** Returns the value, which is borrowed until the next change to the store. */
   value(): Uint8Array {
     return this.bytes.subarray(this.keyEnd, this.valueEnd);
   }
 }
 
-/** Below this a loop is faster than the call into the engine. */
+/** Below this length, a loop copies faster than a call into the engine. */
 const COPY_BY_LOOP_BYTES = 48;
-/** By words the loop pays for longer, and the engine's call needs a view, which is garbage. */
+/**
+ * The corresponding threshold for words. It is higher because a word loop is faster, and the engine call needs a view,
+ * which becomes garbage.
+ */
 const COPY_BY_LOOP_WORDS = 320;
 
 /** Copies all of `source` to `target` at `at`. */
@@ -259,11 +271,12 @@ export function read48(bytes: Uint8Array, at: number): number {
 }
 
 /**
- * A reusable list of records by tag, location and size: what a command supersedes or removes. Sizes and tags travel with
- * locations because a replica that has dropped the bytes of a segment cannot read them there (docs/internals/replication.md).
+ * A reusable list of records by tag, location and size, which a command supersedes or removes. Sizes and tags accompany
+ * the locations because a replica that has dropped a segment's bytes cannot read them there
+ * (docs/internals/replication.md).
  */
 export class RecordRefs {
-  /** How many are listed; the arrays may be longer, so that clearing allocates nothing. */
+  /** The number of listed records. The arrays may be longer, so that clearing allocates nothing. */
   count = 0;
   private readonly tagList: number[] = [];
   private readonly locationList: number[] = [];
@@ -280,7 +293,7 @@ export class RecordRefs {
     this.count = 0;
   }
 
-  /** Tag of record `i`, 0..count-1. */
+  /** Returns the tag of record `i`, which is in 0..count-1. */
   tag(i: number): number {
     return this.tagList[i] ?? 0;
   }

@@ -1,9 +1,10 @@
 /**
- * Goes through the values of a store, in the order of their tags, and has those packed anew that are packed with a dictionary which is to go, and those
- * that have been stored since before there was one. Versions and times of the values stay: nobody notices but the memory.
+ * This module traverses a store's values in tag order, and recompresses those that use a dictionary which is to be
+ * dropped, and those that were stored before there was a dictionary. Versions and expiry times are preserved, so only
+ * memory usage changes.
  *
- * Whatever is written meanwhile is packed with the open dictionary, and tags do not change when cleaning moves a record. So once it has come to the end
- * without finding any, nothing is left that needs an earlier dictionary.
+ * Values written meanwhile are compressed with the open dictionary, and tags do not change when cleaning moves a
+ * record. Once a pass reaches the end without finding any such value, nothing needs an earlier dictionary any more.
  */
 import { DcacheError } from '../../base/errors.js';
 import { dictionaryOf, isWorthPacking, packedLength, type ValuePacker } from '../../compression/value-packer.js';
@@ -13,33 +14,36 @@ import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
 import type { RepackedValue } from './store-options.js';
 
-/** Records looked at in one go, unless said otherwise: a pause well below a millisecond. */
+/** The default number of records examined per step, which amounts to a pause well below a millisecond. */
 const LOOKS = 128;
-/** Bytes of values packed in one go: a tenth of a millisecond, and as much again for what follows. Requests come first. */
+/**
+ * The bytes of values compressed per step. That takes a tenth of a millisecond, and the follow-up work as long again.
+ * Requests have priority.
+ */
 const BYTES = 16 * 1024;
 
 export class Repacking {
   private readonly packer: ValuePacker;
   private readonly looksAtOnce: number;
-  /** With which dictionary everything is to be packed. */
+  /** The number of the dictionary that all values are to be compressed with. */
   private number: number;
-  /** Where to go on; undefined: there is nothing to do. */
+  /** The tag at which to continue, or undefined if there is nothing to do. */
   private nextTag: number | undefined;
   private isFirstPass = false;
-  /** In this pass, something was packed with an earlier one. */
+  /** Whether this pass has found a value compressed with an earlier dictionary. */
   private hasFoundEarlier = false;
-  /** Something could not be read, its bytes being elsewhere. */
+  /** Whether a value could not be read because its bytes were not available locally. */
   private isIncomplete = false;
   private cleared: number;
 
-  /** What is stored may be packed with any dictionary that there is now. */
+  /** Assumes that stored values may be compressed with any dictionary that currently exists. */
   constructor(packer: ValuePacker, looksAtOnce = LOOKS) {
     this.packer = packer;
     this.looksAtOnce = looksAtOnce;
     this.number = this.cleared = packer.hasClosed ? 0 : packer.number;
   }
 
-  /** No value of the store is packed with a dictionary of a lower number, nor ever will be. 0: that is not known. */
+  /** No value in the store is or will be compressed with a lower-numbered dictionary. 0 means unknown. */
   get clearedBelow(): number {
     return this.cleared;
   }
@@ -48,7 +52,10 @@ export class Repacking {
     return this.packer.number > this.number || this.nextTag !== undefined;
   }
 
-  /** The next few values. @param repack has the value of the key packed anew, now or soon */
+  /**
+   * Processes the next few values.
+   * @param repack Recompresses the key's value, now or soon.
+   */
   step(store: SegmentStore, repack: (key: Uint8Array) => void): void {
     if (this.packer.number > this.number) {
       this.number = this.packer.number;
@@ -105,8 +112,9 @@ export class Repacking {
 }
 
 /**
- * The value of `key` as it would be stored now; undefined if it is stored so, or there is none, or it is large. Changes nothing.
- * @param pack undefined: the value is to stay as it is
+ * Returns the value of `key` as it would be stored now. Returns undefined if it is already stored that way, does not
+ * exist, or is large. It changes nothing.
+ * @param pack Compresses a value, or returns undefined to leave it uncompressed.
  */
 export function repacked(
   store: SegmentStore,
@@ -123,7 +131,8 @@ export function repacked(
 }
 
 /**
- * Stores the value of `key` in another form, if it still has that version; nobody notices but the memory. Where there is no room for that, it stays as it is.
+ * Stores the value of `key` in another form if it still has that version, which changes only memory usage. If there is
+ * no space for that, the value stays as it is.
  */
 export function storeRepacked(store: SegmentStore, key: Uint8Array, { version, value, isPacked }: RepackedValue): void {
   if (store.lookUp(key, store.clockMs) !== 'hit' || store.entry.version !== version) return;

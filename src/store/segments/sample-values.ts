@@ -1,14 +1,20 @@
-/** Values of some stores, chosen at random: keys lie in the order of their hashes, so whoever is next to a random tag is a random one. */
+/**
+ * This module samples random values from stores. Keys are ordered by their hashes, so the key next to a random tag is a
+ * random key.
+ */
 import { MAX_PACKED_VALUE_BYTES } from '../../compression/value-packer.js';
 import { IndexCursor } from '../index/hash-index.js';
 import { RECORD_PACKED, RECORD_VALUE, RecordView } from './record.js';
 import type { SegmentStore } from './segment-store.js';
 
-/** In vain: large values, and those whose bytes are elsewhere. */
+/** The maximum number of failed draws, which hit large or non-local values. */
 const MOST_MISSES = 1_000;
 const MOST_VALUES = 10_000;
 
-/** In memory of their own, together at most `mostBytes`. @param random from 0 to below 1 */
+/**
+ * Returns copies of random values until they total about `mostBytes`.
+ * @param random Returns a number from 0 up to but excluding 1.
+ */
 export function sampleValues(
   stores: readonly SegmentStore[],
   mostBytes: number,

@@ -1,10 +1,11 @@
 /**
- * The store of one copy of the data: keys and values in, decisions about their place made here. It is a function of
- * the calls that change it, in their order, with the times and versions they carry; so replicas in raft mode that
- * apply one log hold byte-identical stores (`stateHash`), cleaning, expiry and eviction included.
+ * This module is the store for one copy of the data. It takes keys and values and decides where they are placed. Its
+ * state is a function of the sequence of mutating calls, with the times and versions that they carry. Replicas in raft
+ * mode that apply the same log therefore hold byte-identical stores (`stateHash`), including cleaning, expiry and
+ * eviction.
  *
- * The clock is an argument. It never runs backwards in here: an earlier time than the largest seen counts as that.
- * Look-ups change nothing. A change that cannot be made throws a DcacheError and leaves every value as it was.
+ * The time is an argument, and never runs backwards here: an earlier time counts as the largest one seen. Lookups
+ * change nothing. A change that cannot be made throws a DcacheError and leaves every value unchanged.
  */
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
@@ -39,10 +40,10 @@ import { type FragmentRun, Values } from './values.js';
 import { StoredEntry } from './stored-entry.js';
 import type { Condition, LookUp, SegmentStoreOptions, StoreCounters } from './store-options.js';
 
-/** Cleaning does up to this many bytes of moves for a byte written: enough for victims that are 7/8 live. */
+/** The maximum bytes that cleaning moves per byte written, which is enough for victims that are 7/8 live. */
 const CLEANING_PER_BYTE = 8;
 const EXPIRY_PER_WRITE_BYTES = 128;
-/** Counted for a change beside its record, so that deletes clean as well. */
+/** The bytes counted for each change in addition to its record, so that deletes also drive cleaning. */
 const CHANGE_BYTES = 32;
 export class SegmentStore {
   readonly partition: PartitionStore;
@@ -55,9 +56,9 @@ export class SegmentStore {
   readonly expirer: Expirer;
   readonly evictor: Evictor;
   readonly room: SpaceAllocator;
-  /** What makes memory free where it is shared with other stores, in ecc mode. */
+  /** Frees memory that is shared with other stores, in ecc mode. */
   private readonly reclaim: Reclaim;
-  /** What the last look-up that was a hit found; valid until the next look-up or change. */
+  /** The result of the last successful lookup. It is valid until the next lookup or change. */
   readonly entry: StoredEntry;
   readonly pool: SlabPool;
   private readonly maxKeyBytes: number;
@@ -65,14 +66,17 @@ export class SegmentStore {
   private readonly refs = new RecordRefs();
   private readonly view = new RecordView();
   private readonly makeSpaceFor = (sizeBytes: number): void => this.room.makeSpace(sizeBytes);
-  /** The largest time seen. */
+  /** The latest time seen. */
   private clock = 0;
   /** How far the store's clock is ahead of the wall clock (log-clock.ts). It is replicated together with the clock. */
   clockOffsetMs = 0;
-  /** While a change has to be one step for those who follow it: cleaning is left to `catchUp`, which does it for `owedBytes`. */
+  /**
+   * Set while a change must be one atomic step for replicas. Cleaning is then deferred to `catchUp`, which does it for
+   * `owedBytes`.
+   */
   leavesCleaning = false;
   private owedBytes = 0;
-  /** How often segments were given up here. No part of the state. */
+  /** The number of times that segments were abandoned as lost here. It is not part of the state. */
   losses = 0;
 
   constructor(options: SegmentStoreOptions) {
@@ -109,7 +113,7 @@ export class SegmentStore {
     return this.clock;
   }
 
-  /** What another store needs beside the partition, in order to go on with it. */
+  /** The counters that another store needs, in addition to the partition, to continue with it. */
   get counters(): StoreCounters {
     const { keyCount, expiringBytes, largeValues, marked } = this.values;
     const { liveFrom } = this.partition;
@@ -117,12 +121,12 @@ export class SegmentStore {
     return { clockMs, clockOffsetMs, keys: keyCount, expiringBytes, largeValues, liveFrom, marked };
   }
 
-  /** Gives all memory back to the pool. The store is not to be used any more. */
+  /** Returns all memory to the pool. The store must not be used afterwards. */
   dispose(): void {
     for (const segment of this.partition.table.all()) segment.dropBytes();
   }
 
-  /** Looks a key up at `nowMs`. On a hit `entry` describes the value. Changes nothing. */
+  /** Looks up a key at `nowMs`. On a hit, `entry` describes the value. It changes nothing. */
   lookUp(key: Uint8Array, nowMs: number): LookUp {
     const { partition } = this;
     const tag = partition.keyTag(key);
@@ -137,8 +141,8 @@ export class SegmentStore {
   }
 
   /**
-   * As `lookUp`, of small values in one look at the index, whatever their time. What was sealed is checked. `unsure`: more than that is needed,
-   * or something is wrong.
+   * The fast path of `lookUp` for small values, with one index probe and no expiry check. Sealed data is verified.
+   * `unsure` means that a full lookup is needed, or that something is wrong.
    */
   glance(key: Uint8Array): 'hit' | 'miss' | 'unsure' {
     const { partition, entry } = this;
@@ -154,10 +158,10 @@ export class SegmentStore {
   }
 
   /**
-   * Gives `key` a value. Copies both, neither of which may be a view into this store. `version` is 0..2^48-1, `expiresAtMs` as
-   * well, 0 for never. False, and nothing changed, if `condition` does not hold.
-   * @param isPacked the value is as compression/value-packer.ts has made it
-   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE, STORE_FULL
+   * Sets the value of `key`. It copies both, and neither may be a view into this store. `version` and `expiresAtMs` are
+   * in 0..2^48-1, and an expiry of 0 means never. Returns false and changes nothing if `condition` does not hold.
+   * @param isPacked Whether the value has been compressed by compression/value-packer.ts.
+   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
    */
   set(
     key: Uint8Array,
@@ -203,8 +207,8 @@ export class SegmentStore {
   }
 
   /**
-   * Whether a value of so many bytes can take the place of what the key has without anything else having to be done: it fits the open segment, and
-   * what is there, if anything, is small and not over. `setFast` may follow then, with no other look-up or change in between.
+   * Returns whether a value of this size can be set on the fast path: it fits in the open segment, and any existing
+   * value is small and unexpired. If so, `setFast` may follow, with no other lookup or change in between.
    */
   canSetFast(key: Uint8Array, valueBytes: number, nowMs: number): boolean {
     const { partition, entry } = this;
@@ -218,7 +222,7 @@ export class SegmentStore {
     return expiresAtMs === 0 || expiresAtMs > Math.max(nowMs, this.clock);
   }
 
-  /** As `set` at the store's time, after `canSetFast`, whose look-up it goes by. */
+  /** Like `set` at the store's time. It must follow `canSetFast`, whose lookup it reuses. */
   setFast(key: Uint8Array, value: Uint8Array, version: number, expiresAtMs: number, isPacked: boolean): void {
     const { partition, refs } = this;
     const { tag, location } = this.entry;
@@ -235,16 +239,20 @@ export class SegmentStore {
     this.tidy(size);
   }
 
-  /** Sees to it that what is stored may grow by `bytes`, by several writes that follow. @throws DcacheError STORE_FULL */
+  /**
+   * Ensures that the stored data may grow by `bytes` through the writes that follow.
+   * @throws DcacheError STORE_FULL
+   */
   admitGrowth(bytes: number, mayUseReserve = false): void {
     if (mayUseReserve) this.room.admitConsumerGrowth(bytes, this.clock);
     else this.room.admitGrowth(bytes, this.clock);
   }
 
   /**
-   * Begins a value of `totalBytes` that comes in pieces: there is room for it now. Copies `key`. The value is visible when `setRun` has
-   * been called; a run that is not wanted any more is to be dropped. Several may be under way, for the same key as well.
-   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE, STORE_FULL
+   * Starts a value of `totalBytes` that arrives in pieces, after checking that there is space for it now. It copies
+   * `key`. The value becomes visible with `setRun`, and an unwanted run must be dropped. Several runs may be in
+   * progress, even for the same key.
+   * @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE or STORE_FULL.
    */
   beginRun(key: Uint8Array, totalBytes: number, nowMs: number): FragmentRun {
     this.checkSizes(key, totalBytes);
@@ -255,13 +263,19 @@ export class SegmentStore {
     return this.values.beginRun(new Uint8Array(key), tag);
   }
 
-  /** Writes the next bytes of the value. @throws DcacheError STORE_FULL; the run is then to be dropped. */
+  /**
+   * Writes the next bytes of the value.
+   * @throws DcacheError STORE_FULL, after which the run must be dropped.
+   */
   addToRun(run: FragmentRun, bytes: Uint8Array): void {
     this.values.addToRun(run, bytes, this.makeSpaceFor);
     this.tidy(bytes.length);
   }
 
-  /** As `set` with the value of the run. @throws DcacheError STORE_FULL; the run is then to be dropped. */
+  /**
+   * Like `set`, with the run's value.
+   * @throws DcacheError STORE_FULL, after which the run must be dropped.
+   */
   setRun(run: FragmentRun, version: number, nowMs: number, expiresAtMs: number): void {
     this.advanceClock(nowMs);
     const { key, tag, fragmentBytes } = run;
@@ -271,13 +285,13 @@ export class SegmentStore {
     this.tidy(size);
   }
 
-  /** Gives up what has been written of a run. */
+  /** Discards what has been written of a run. */
   dropRun(run: FragmentRun): void {
     this.values.dropRun(run);
     this.tidy(0);
   }
 
-  /** Ends the value of `key`. False, and nothing changed, if there is none or `condition` does not hold. */
+  /** Deletes the value of `key`. Returns false and changes nothing if there is none or `condition` does not hold. */
   delete(key: Uint8Array, nowMs: number, condition?: Condition): boolean {
     this.advanceClock(nowMs);
     const { partition } = this;
@@ -298,8 +312,9 @@ export class SegmentStore {
   }
 
   /**
-   * Changes when the value of `key` expires (0: never); a large value is not written again. `version` may be the one that it
-   * has. False if there is none, `condition` does not hold, or the value was itself evicted to make room.
+   * Changes the expiry time of `key`, where 0 means never. A large value is not rewritten. `version` may be the value's
+   * current one. Returns false if there is no value, `condition` does not hold, or the value itself was evicted to free
+   * space.
    * @throws DcacheError STORE_FULL
    */
   setExpiry(key: Uint8Array, expiresAtMs: number, version: number, nowMs: number, condition?: Condition): boolean {
@@ -334,8 +349,8 @@ export class SegmentStore {
   }
 
   /**
-   * Ends all keys at once, whose values have lower versions than `liveFrom`, and changes no record: the expirer clears them away, as it does with what
-   * is over. Returns how many there were.
+   * Atomically deletes all keys whose values have versions below `liveFrom`, and returns their number. No record
+   * changes; the expirer removes them like expired ones.
    */
   flush(liveFrom: number): number {
     const { keyCount, largeValues } = this.values;
@@ -345,7 +360,10 @@ export class SegmentStore {
     return keyCount;
   }
 
-  /** Removes the fragments whose head was never written: what a primary that goes on for another does first, in its own epoch. */
+  /**
+   * Removes the fragments whose head was never written. A primary that takes over from another does this first, in its
+   * own epoch.
+   */
   dropHeadless(): void {
     for (const { tag, location, sizeBytes } of this.partition.headless.list()) {
       this.values.removeFragment(tag, location, sizeBytes, 'delete');
@@ -353,8 +371,8 @@ export class SegmentStore {
   }
 
   /**
-   * Ends everything in sealed segments whose bytes nobody has any more. `count` of keys is exact where no value has ever been written in
-   * fragments; else a fragment that is lost counts as a key.
+   * Removes everything in sealed segments whose bytes no node has any more. The key `count` stays exact if no value has
+   * ever been written in fragments; otherwise a lost fragment counts as a key.
    */
   lose(numbers: readonly number[]): void {
     this.losses++;
@@ -369,12 +387,15 @@ export class SegmentStore {
     }
   }
 
-  /** Marks the value of a key that was read, for `lru`. A change like any other: replicas must be told alike. */
+  /** Marks a key's value as read, for `lru`. This is a change like any other, so all replicas must receive it. */
   touch(key: Uint8Array): void {
     this.touchTag(this.partition.keyTag(key));
   }
 
-  /** Marks all that has this tag as read: four bytes name a key in a log, and a mark too many does no harm. */
+  /**
+   * Marks every record with this tag as read. A tag identifies a key in four bytes of a log, and a spurious mark is
+   * harmless.
+   */
   touchTag(tag: number): void {
     if (this.cap.policy !== 'lru') return;
     const { index, table } = this.partition;
@@ -384,14 +405,16 @@ export class SegmentStore {
     }
   }
 
-  /** Whether values have to go, and some may, to bring the store below a cap that was lowered. */
+  /** Whether values must and can be evicted to bring the store below a lowered memory limit. */
   get hasToEvict(): boolean {
     const { cap, values } = this;
     if (!cap.isLimited || cap.policy === 'noeviction') return false;
     return this.partition.table.liveBytes > cap.liveLimitBytes && (cap.policy === 'lru' || values.expiringBytes > 0);
   }
 
-  /** Time goes on without a write: expiry, cleaning and a lowered cap get about `budgetBytes` of work. */
+  /**
+   * Advances the time without a write, and spends about `budgetBytes` on expiry, cleaning and reaching a lowered limit.
+   */
   tick(nowMs: number, budgetBytes: number): void {
     this.advanceClock(nowMs);
     this.expirer.step(this.clock, budgetBytes);
@@ -400,31 +423,35 @@ export class SegmentStore {
     this.cap.settle();
   }
 
-  /** As `Reclaim.step`. A change. */
+  /** Runs `Reclaim.step`, which changes the store. */
   relieve(nowMs: number, budgetBytes: number, terms: ReliefTerms = {}): boolean {
     this.advanceClock(nowMs);
     return this.reclaim.step(this.clock, budgetBytes, terms);
   }
 
-  /** With `lru`: the rank of the segment that would be evicted next (`Segment.rank`); Infinity: there is nothing. Else 0. */
+  /**
+   * With `lru`, the rank of the segment that would be evicted next (`Segment.rank`), or Infinity if there is none. It
+   * is 0 with other policies.
+   */
   get coldestAt(): number {
     return this.cap.policy === 'lru' ? this.evictor.lasting.coldestAt : 0;
   }
 
-  /** As `Reclaim.wantedElsewhere`. Changes nothing. */
+  /** Runs `Reclaim.wantedElsewhere`, which changes nothing. */
   reclaimElsewhere(nowMs: number, isLastResort: boolean, mayEmpty = true): WantedSegment | undefined {
     return this.reclaim.wantedElsewhere(Math.max(nowMs, this.clock), isLastResort, mayEmpty);
   }
 
-  /** As `Reclaim.stepIn`. A change. */
+  /** Runs `Reclaim.stepIn`, which changes the store. */
   relieveIn(wanted: WantedSegment, nowMs: number): void {
     this.advanceClock(nowMs);
     this.reclaim.stepIn(wanted, this.clock);
   }
 
   /**
-   * Changes the memory cap; Infinity for none. A cap below what is held is kept: until deletes, expiry or eviction have
-   * brought the store below it, in steps with the calls that follow, writes that need more are refused.
+   * Changes the memory limit; Infinity means none. A limit below current usage is accepted. Writes that need more
+   * memory are then refused until deletes, expiry or eviction have brought the store below it, incrementally over the
+   * following calls.
    */
   setCap(maxBytes: number, policy: EvictionPolicy, keepsLarge = false): void {
     this.cap.policy = policy;
@@ -432,7 +459,7 @@ export class SegmentStore {
     this.cap.setMaxBytes(maxBytes);
   }
 
-  /** Everything that the commands of `partition` have left, and may be decided upon. */
+  /** Adopts the state that the commands of `partition` have left, so that requests can be decided on it. */
   private adopt(state: StoreCounters | undefined): void {
     this.placement.adopt();
     this.partition.nothingDueBeforeMs = 0;
@@ -447,7 +474,7 @@ export class SegmentStore {
     return Values.largeBytes(key.length, valueBytes, this.partition.table.layout.largestBytes - key.length);
   }
 
-  /** @throws DcacheError KEY_TOO_LARGE, VALUE_TOO_LARGE */
+  /** @throws DcacheError KEY_TOO_LARGE or VALUE_TOO_LARGE. */
   checkSizes(key: Uint8Array, valueBytes: number): void {
     if (key.length === 0 || key.length > this.maxKeyBytes) {
       throw new DcacheError('KEY_TOO_LARGE', `the key has ${key.length} bytes; 1 to ${this.maxKeyBytes} are allowed`);
@@ -457,7 +484,7 @@ export class SegmentStore {
     }
   }
 
-  /** Returns the store's time then. */
+  /** Advances the clock and returns the store's resulting time. */
   advanceClock(nowMs: number): number {
     if (nowMs > this.clock) this.clock = nowMs;
     return this.clock;
@@ -478,7 +505,10 @@ export class SegmentStore {
     }
   }
 
-  /** Whether the value in `found` at `location` has lost a fragment, so that it counts for nothing. `found` stays as it is. */
+  /**
+   * Returns whether the value in `found` at `location` has lost a fragment and therefore counts as missing. `found` is
+   * left unchanged.
+   */
   private isBroken(tag: number, location: Location): boolean {
     const { found } = this.partition;
     if (found.kind !== RECORD_HEAD) return false;
@@ -507,14 +537,14 @@ export class SegmentStore {
     return this.owedBytes > 0;
   }
 
-  /** Does some of the cleaning that was left, about `budgetBytes` of moves. */
+  /** Does some of the deferred cleaning, about `budgetBytes` of moves. */
   catchUp(budgetBytes: number): void {
     const bytes = Math.min(this.owedBytes, budgetBytes / CLEANING_PER_BYTE);
     this.owedBytes = this.cleaner.step(bytes * CLEANING_PER_BYTE) ? this.owedBytes - bytes : 0;
     this.cap.settle();
   }
 
-  /** After a change that has written so much: cleaning and expiry go along with it. */
+  /** Does the cleaning and expiry that accompany a change which has written this many bytes. */
   tidy(writtenBytes: number): void {
     if (this.leavesCleaning) return void (this.owedBytes += writtenBytes + CHANGE_BYTES);
     this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);

@@ -1,6 +1,6 @@
 /**
- * The segments of a store by number, with what they hold in total. Opens, grows, seals and gives up segments as it is told;
- * what is in them is the business of PartitionStore.
+ * This module holds a store's segments by number, with their totals. It opens, grows, seals and releases segments as
+ * instructed; PartitionStore manages their contents.
  */
 import { assert } from '../../base/assert.js';
 import { hashBytes } from './byte-hash.js';
@@ -16,10 +16,10 @@ import {
 import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
 
-/** The first memory of a segment is about one part in this many of what is held. */
+/** A segment's initial allocation is about the memory already held divided by this number. */
 const FIRST_STEP_SHARE = 128;
 
-/** All that is known of a segment but its bytes. */
+/** A segment's metadata, without its bytes. */
 export interface SegmentFacts {
   readonly number: number;
   readonly serial: number;
@@ -32,13 +32,13 @@ export interface SegmentFacts {
   readonly touched: Uint8Array;
 }
 
-/** A segment as it travels to another replica. */
+/** A segment as it is sent to another replica. */
 export interface SegmentImage extends SegmentFacts {
-  /** Up to the segment's length. */
+  /** The bytes up to the segment's length. */
   readonly bytes: Uint8Array;
 }
 
-/** A sealed segment by its name. */
+/** Identifies a sealed segment by its number and checksum. */
 export interface SealedListing {
   readonly number: number;
   readonly checksum: number;
@@ -47,7 +47,7 @@ export interface SealedListing {
 export class SegmentTable {
   readonly layout: SegmentLayout;
   readonly pool: SlabPool;
-  /** By number; entry 0 stays empty. */
+  /** The segments by number. Entry 0 stays empty. */
   private readonly segments: (Segment | undefined)[] = [undefined];
   private liveTotal = 0;
   private chargedTotal = 0;
@@ -57,9 +57,9 @@ export class SegmentTable {
   private bitTotal = 0;
   private segmentCount = 0;
   private readonly openSegments = new Set<Segment>();
-  /** The coldest sealed segment of each head, as it was last found. */
+  /** The last known coldest sealed segment of each head. */
   private readonly coldestKnown: Record<Head, Segment | undefined> = { write: undefined, move: undefined };
-  /** On the clock of the pool: when the first segment of another replica came. */
+  /** The time on the pool's clock at which the first segment from another replica arrived. */
   private restoredAt: number | undefined;
 
   constructor(pool: SlabPool, layout: SegmentLayout) {
@@ -67,49 +67,52 @@ export class SegmentTable {
     this.layout = layout;
   }
 
-  /** Bytes of all records that the index names, fragments without a head included. */
+  /** The bytes of all indexed records, including fragments without a head. */
   get liveBytes(): number {
     return this.liveTotal;
   }
 
-  /** What the segments count against the memory cap: a function of the commands carried out, equal on all replicas. */
+  /**
+   * The bytes that the segments count towards the memory limit. This depends only on the executed commands, so it is
+   * equal on all replicas.
+   */
   get chargedBytes(): number {
     return this.chargedTotal;
   }
 
-  /** Bits and objects of the segments: their memory beside the blocks. */
+  /** The memory of the segments' bitmaps and objects, in addition to their blocks. */
   get overheadBytes(): number {
     return this.bitTotal + this.segmentCount * SEGMENT_OBJECT_BYTES;
   }
 
-  /** What the open segments may still take until they are full. */
+  /** The memory that the open segments may still allocate until they are full. */
   get openGrowthBytes(): number {
     let bytes = 0;
     for (const segment of this.openSegments) bytes += segment.chargedBytes - segment.heldBytes - segment.bitBytes;
     return bytes;
   }
 
-  /** Bytes of all records in the segments, live and dead. */
+  /** The bytes of all records in the segments, live and dead. */
   get writtenBytes(): number {
     return this.writtenTotal;
   }
 
-  /** Segments whose raw bytes are elsewhere. */
+  /** The number of segments whose raw bytes are not local. */
   get droppedCount(): number {
     return this.droppedTotal;
   }
 
-  /** Segments in use. */
+  /** The number of segments in use. */
   get count(): number {
     return this.segmentCount;
   }
 
-  /** How many segments have ever been opened: the largest serial. */
+  /** The number of segments ever opened, which is the largest serial. */
   get opened(): number {
     return this.openCount;
   }
 
-  /** The segment in use under `number`. */
+  /** Returns segment `number`, which must be in use. */
   get(number: number): Segment {
     const segment = this.segments[number];
     if (segment === undefined) assert(false, 'a named segment is in use');
@@ -142,7 +145,7 @@ export class SegmentTable {
     if (known === undefined || isColder(segment, known)) this.coldestKnown[segment.head] = segment;
   }
 
-  /** Segments in use, in order of number. */
+  /** Yields the segments in use, in order of number. */
   *all(): IterableIterator<Segment> {
     for (const segment of this.segments) if (segment !== undefined) yield segment;
   }
@@ -152,7 +155,7 @@ export class SegmentTable {
     return this.segments.length;
   }
 
-  /** Lowest free number for a segment of at least `sizeBytes`; 0 if all are in use. */
+  /** Returns the lowest free number for a segment of at least `sizeBytes`, or 0 if all are in use. */
   lowestFree(sizeBytes: number): number {
     for (let number = this.layout.firstOfSize(sizeBytes); number <= MAX_SEGMENTS; number++) {
       if (this.segments[number] === undefined) return number;
@@ -171,7 +174,7 @@ export class SegmentTable {
     this.chargedTotal += segment.chargedBytes;
   }
 
-  /** Makes an open segment `sizeBytes` longer; returns where it ended before. */
+  /** Extends an open segment by `sizeBytes` and returns its previous length. */
   grow(segment: Segment, sizeBytes: number): number {
     assert(segment.state === 'open', 'records are appended to open segments');
     const at = segment.length;
@@ -183,7 +186,7 @@ export class SegmentTable {
     return at;
   }
 
-  /** Takes back, and zeroes, the bytes of an open segment from `length` on. */
+  /** Rolls back and zeroes the bytes of an open segment from `length` on. */
   rewind(number: number, length: number): void {
     const segment = this.get(number);
     assert(segment.state === 'open' && length <= segment.length, 'only the end of an open segment is taken back');
@@ -192,7 +195,7 @@ export class SegmentTable {
     segment.length = length;
   }
 
-  /** The record of `sizeBytes` at `location` is live now. */
+  /** Marks the record of `sizeBytes` at `location` as live. */
   setLive(location: Location, sizeBytes: number): void {
     const segment = this.get(segmentOf(location));
     segment.setLive(offsetOf(location));
@@ -200,7 +203,7 @@ export class SegmentTable {
     this.liveTotal += sizeBytes;
   }
 
-  /** The live record of `sizeBytes` at `location` is dead now. */
+  /** Marks the live record of `sizeBytes` at `location` as dead. */
   setDead(location: Location, sizeBytes: number): void {
     const segment = this.get(segmentOf(location));
     assert(segment.isLive(offsetOf(location)), 'a removed record was live');
@@ -251,7 +254,7 @@ export class SegmentTable {
     this.forget(segment);
   }
 
-  /** The first half of a release: the segment holds nothing any more, its bytes and number stay. */
+  /** Starts a release. The segment holds nothing any more, but its bytes and number are retained. */
   beginRelease(number: number): void {
     const segment = this.get(number);
     assert(
@@ -263,7 +266,10 @@ export class SegmentTable {
     segment.soonestExpiryMs = Infinity;
   }
 
-  /** The first half of giving a segment up whose bytes are nowhere any more: it holds nothing, its number stays. Returns what was live. */
+  /**
+   * Starts to abandon a segment whose bytes exist nowhere. It holds nothing afterwards, but its number is retained.
+   * Returns the bytes that were live.
+   */
   beginLoss(number: number): number {
     const segment = this.get(number);
     assert(
@@ -279,7 +285,7 @@ export class SegmentTable {
     return liveBytes;
   }
 
-  /** Takes that back. The bits of its records have stayed as they were. */
+  /** Rolls back `beginLoss`. The bitmaps of the segment's records were left unchanged. */
   undoLoss(number: number, liveBytes: number): void {
     const segment = this.get(number);
     assert(segment.state === 'releasing' && !segment.isRaw, 'a loss that is taken back was begun');
@@ -291,14 +297,14 @@ export class SegmentTable {
     segment.liveBytes = liveBytes;
   }
 
-  /** The second half: bytes and number are free. */
+  /** Finishes a release, freeing the bytes and the number. */
   finishRelease(number: number): void {
     const segment = this.get(number);
     assert(segment.state === 'releasing', 'a release that is finished was begun');
     this.forget(segment);
   }
 
-  /** Takes the first half of a release back. */
+  /** Rolls back `beginRelease`. */
   undoRelease(number: number): void {
     const segment = this.get(number);
     assert(segment.state === 'releasing', 'a release that is taken back was begun');
@@ -308,7 +314,7 @@ export class SegmentTable {
     segment.soonestExpiryMs = 0;
   }
 
-  /** Takes a seal back: the segment is open as before. */
+  /** Rolls back a seal, so that the segment is open again. */
   undoSeal(number: number): void {
     const segment = this.get(number);
     assert(segment.state === 'sealed' && segment.isRaw, 'a seal is taken back while the bytes are here');
@@ -318,7 +324,7 @@ export class SegmentTable {
     segment.checksum = 0;
   }
 
-  /** Takes the opening of the segment that was opened last back. */
+  /** Rolls back the opening of the most recently opened segment. */
   undoOpen(number: number): void {
     const segment = this.get(number);
     assert(
@@ -330,7 +336,7 @@ export class SegmentTable {
     this.openCount--;
   }
 
-  /** Gives everything up: the table is as new. */
+  /** Releases all segments and resets the table. */
   clear(): void {
     for (const segment of this.all()) segment.dropBytes();
     this.segments.length = 1;
@@ -339,7 +345,7 @@ export class SegmentTable {
     this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
   }
 
-  /** Drops the raw bytes of a sealed segment whose contents are coded elsewhere; live bits stay. */
+  /** Drops the raw bytes of a sealed segment whose contents are erasure-coded elsewhere. Its live bits stay. */
   dropBytes(number: number): void {
     const segment = this.get(number);
     assert(segment.state === 'sealed' && segment.isRaw, 'only a sealed segment is folded, and once');
@@ -347,7 +353,7 @@ export class SegmentTable {
     this.recharge(segment, () => segment.dropBytes());
   }
 
-  /** Gives the bytes of a dropped segment back. Copies `bytes`, which are checked against its checksum. */
+  /** Restores the bytes of a dropped segment. It copies `bytes` and verifies them against the checksum. */
   restoreBytes(number: number, bytes: Uint8Array): void {
     const segment = this.get(number);
     assert(!segment.isRaw && bytes.length === segment.length, 'restored bytes have the length of the segment');
@@ -356,7 +362,10 @@ export class SegmentTable {
     assert(hashBytes(segment.bytes, segment.length, 0) === segment.checksum, 'restored bytes match the checksum');
   }
 
-  /** The same by `read`, which holds them against the checksum itself. False if they were not to be had. */
+  /**
+   * Like `restoreBytes`, but through `read`, which verifies the checksum itself. Returns false if the bytes were
+   * unavailable.
+   */
   readBytes(number: number, read: (target: Uint8Array) => boolean): boolean {
     const segment = this.get(number);
     this.recharge(segment, () => segment.fillBy(segment.length, read));
@@ -364,7 +373,7 @@ export class SegmentTable {
     return segment.isRaw;
   }
 
-  /** Rebuilds one segment of another replica. Copies its bytes. */
+  /** Restores one segment of another replica, copying its bytes. */
   restore(image: SegmentImage): Segment {
     const { bytes } = image;
     const segment = this.restoreFacts(image, bytes.length, (restored) => restored.fillWith(bytes));
@@ -372,7 +381,10 @@ export class SegmentTable {
     return segment;
   }
 
-  /** The same of a sealed segment of `length` bytes that are coded elsewhere: as after `dropBytes`. */
+  /**
+   * Like `restore`, for a sealed segment of `length` bytes that are erasure-coded elsewhere. The result is the same as
+   * after `dropBytes`.
+   */
   restoreDropped(facts: SegmentFacts, length: number): Segment {
     const segment = this.restoreFacts(facts, length, (restored) => restored.reserveBits(length));
     this.droppedTotal++;
@@ -384,7 +396,7 @@ export class SegmentTable {
     this.openCount = opened;
   }
 
-  /** @param reserve takes memory for `length` bytes, whatever they are, or for their bits alone. */
+  /** @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps. */
   private restoreFacts(facts: SegmentFacts, length: number, reserve: (segment: Segment) => void): Segment {
     const segment = new Segment(this.pool, facts.number, facts.serial, this.layout.sizeBytes(facts.number), PAGE_BYTES);
     // How old it is nobody says; of those that come together the order of their openings does.
@@ -423,7 +435,7 @@ export class SegmentTable {
     this.segments[segment.number] = undefined;
   }
 
-  /** Makes a change that alters what a segment counts. */
+  /** Makes a change that alters a segment's charged size, and updates the totals. */
   private recharge(segment: Segment, change: () => void): void {
     this.chargedTotal -= segment.chargedBytes;
     this.bitTotal -= segment.bitBytes;
@@ -438,16 +450,17 @@ export function isColder(a: Segment, b: Segment): boolean {
 }
 
 /**
- * Segments as they travel to another replica: in snapshots of raft mode and in transfers of ecc mode.
+ * The following functions capture segments for another replica, in snapshots of raft mode and transfers of ecc mode.
  *
- * The segment as it is now. Bits are copied; `bytes`, which are those up to its length, go into the image as they are.
+ * Returns the segment's current image. Its bitmaps are copied, while `bytes`, which must be the bytes up to its length,
+ * are included without a copy.
  */
 export function imageOf(segment: Segment, bytes: Uint8Array): SegmentImage {
   assert(bytes.length === segment.length, 'a segment that travels is whole');
   return { ...factsOf(segment), bytes };
 }
 
-/** All but the bytes, which need not be here. Bits are copied. */
+/** Returns the segment's metadata, with copies of its bitmaps. Its bytes need not be local. */
 export function factsOf(segment: Segment): SegmentFacts {
   const { state } = segment;
   assert(state !== 'releasing', 'a segment that travels is in use');
@@ -466,7 +479,7 @@ export function factsOf(segment: Segment): SegmentFacts {
   };
 }
 
-/** The same with a copy of the bytes, which are here. */
+/** Returns the segment's image with a copy of its bytes, which must be local. */
 export function copyOfSegment(segment: Segment): SegmentImage {
   assert(segment.isRaw, 'a segment is copied where its bytes are');
   return imageOf(segment, segment.bytes.slice(0, segment.length));

@@ -1,20 +1,22 @@
 /**
- * One segment: an append-only run of records with the facts that the store keeps about it. An object a segment, none a
- * record: which records are live, and which were touched since they were written, are bits, one a span of 16 bytes.
+ * This module implements one segment: an append-only sequence of records with the store's metadata about it. There is
+ * one object per segment and none per record. Bitmaps with one bit per 16-byte span record which records are live, and
+ * which were touched since they were written.
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { PAGE_BYTES, SPAN_BYTES } from './layout.js';
 import { type Block, clearBlock, Loan, type SlabPool } from './slab-pool.js';
 
-/** Of a segment that has no stripe: an open one always, a sealed one in raft mode. */
+/** The stripe number of a segment that has none: any open segment, and a sealed one in raft mode. */
 export const NO_STRIPE = -1;
 /**
- * `releasing`: given up, without live records, but the bytes are kept and the number is not free, until every replica that may need
- * them has given it up as well (docs/internals/replication.md, I9). Only at a primary of ecc mode.
+ * The state of a segment. A `releasing` segment has no live records, but its bytes and number are retained until every
+ * replica that may need them has released it too (docs/internals/replication.md, I9). That state occurs only at a
+ * primary in ecc mode.
  */
 export type SegmentState = 'open' | 'sealed' | 'releasing';
-/** What goes into an open segment: new records, or those that cleaning and eviction move. */
+/** The purposes of an open segment: new records, or those that cleaning and eviction move. */
 export const HEADS = ['write', 'move'] as const;
 export type Head = (typeof HEADS)[number];
 const SPAN_SHIFT = 4;
@@ -25,51 +27,59 @@ const PROTECTED_LIFETIMES = 6;
 const EMPTY_WORDS = new Int32Array(0);
 const BIT_BYTES_PER_PAGE = PAGE_BYTES / SPAN_BYTES / 8;
 
-/** Estimate for the objects of a segment; its memory and bits are counted exactly. */
+/** The estimated size of a segment's objects. Its memory and bitmaps are counted exactly. */
 export const SEGMENT_OBJECT_BYTES = 512;
 
-/** What a segment of `bytes` costs with its live bits and objects. */
+/** Returns the memory cost of a segment of `bytes`, including its live bits and objects. */
 export function segmentCharge(bytes: number): number {
   return bytes + bytes / (SPAN_BYTES * 8) + SEGMENT_OBJECT_BYTES;
 }
 
 export class Segment {
   readonly number: number;
-  /** Position in the order of openings, from 1. Numbers come back, serials do not; the lowest holds the oldest records. */
+  /**
+   * The segment's position in opening order, from 1. Numbers are reused but serials are not, and the lowest serial
+   * holds the oldest records.
+   */
   readonly serial: number;
-  /** What the segment may grow to. */
+  /** The size to which the segment may grow. */
   readonly sizeBytes: number;
   state: SegmentState = 'open';
-  /** The head for which it was opened; `write` if it came from another replica or from disk. */
+  /** The head for which the segment was opened. It is `write` if the segment came from another replica or from disk. */
   head: Head = 'write';
-  /** The memory taken so far; empty if the raw bytes were dropped. Zero from `length` on. Borrowed from the pool. */
+  /**
+   * The memory allocated so far, borrowed from the pool. It is zero from `length` on, and empty if the raw bytes were
+   * dropped.
+   */
   bytes: Uint8Array = EMPTY_BYTES;
-  /** The same memory as words, in which records are whole. */
+  /** The same memory viewed as words. Every record is a whole number of words. */
   words: Int32Array = EMPTY_WORDS;
-  /** Records end here: length <= max(bytes.length, what was dropped) <= sizeBytes. A multiple of 4. */
+  /** The end of the records, a multiple of 4. Invariant: length <= max(bytes.length, what was dropped) <= sizeBytes. */
   length = 0;
-  /** Bytes of records that the index names: liveBytes <= length. */
+  /** The bytes of indexed records. Invariant: liveBytes <= length. */
   liveBytes = 0;
   stripe = NO_STRIPE;
-  /** Of bytes[0..length), from the seal on. */
+  /** The checksum of bytes[0..length), valid once the segment is sealed. */
   checksum = 0;
-  /** No live record expires earlier. Not raised when one is removed, so it may be early. */
+  /**
+   * A lower bound on the expiry time of the live records. It is not raised when one is removed, so it may be too early.
+   */
   soonestExpiryMs = Infinity;
   /**
-   * When its records were last written, or found to have been read, on average; on the clock of the pool, which is this node's own. Records that
-   * cleaning moves stay as old as they were.
+   * The average time at which the records were last written or found to have been read, on the pool's clock, which is
+   * local to this node. Records that cleaning moves keep their age.
    */
   usedAt: number;
   private liveBits: Uint8Array = EMPTY_BYTES;
   /** Empty until the first touch. */
   private touchedBits: Uint8Array = EMPTY_BYTES;
-  /** Of the bytes as they were sealed, once noted. */
+  /** The checksums of the bytes as they were sealed, once recorded. */
   private sums: LineSums | undefined;
   private readonly pool: SlabPool;
   private readonly firstBytes: number;
   private block: Block | undefined;
 
-  /** @param firstBytes the memory it takes first, a power of two from 4 KiB to `sizeBytes`. */
+  /** @param firstBytes The size of the first allocation, a power of two from 4 KiB to `sizeBytes`. */
   constructor(pool: SlabPool, number: number, serial: number, sizeBytes: number, firstBytes: number) {
     this.pool = pool;
     this.number = number;
@@ -79,22 +89,22 @@ export class Segment {
     this.usedAt = ++pool.openings;
   }
 
-  /** Memory of the block; of a segment whose bytes were dropped, 0. */
+  /** The size of the block, or 0 if the segment's bytes were dropped. */
   get heldBytes(): number {
     return this.bytes.length;
   }
 
-  /** Bytes beside the block: bits, and sums of lines. */
+  /** The memory in addition to the block: bitmaps and line sums. */
   get bitBytes(): number {
     return this.liveBits.length + this.touchedBits.length + (this.sums?.heldBytes ?? 0);
   }
 
-  /** Whether the raw bytes are here. */
+  /** Whether the raw bytes are local. */
   get isRaw(): boolean {
     return this.block !== undefined || this.length === 0;
   }
 
-  /** Whether its records can be read, moved and ended: cleaning and eviction leave others alone. */
+  /** Whether the segment's records can be read, moved and removed. Cleaning and eviction skip other segments. */
   get isCleanable(): boolean {
     return this.state === 'sealed' && this.block !== undefined;
   }
@@ -116,8 +126,9 @@ export class Segment {
   }
 
   /**
-   * What the memory cap counts: an open segment in full, so that growing it is always allowed; nothing for one that is being
-   * released, or a write at the cap would end value after value in vain until the others have answered.
+   * The bytes counted towards the memory limit. An open segment counts in full, so that it may always grow. A releasing
+   * segment counts as 0; otherwise a write at the limit would needlessly evict value after value until the other
+   * members had replied.
    */
   get chargedBytes(): number {
     if (this.state === 'releasing') return 0;
@@ -125,7 +136,7 @@ export class Segment {
     return segmentCharge(memory) + (this.touchedBits.length > 0 ? memory / (SPAN_BYTES * 8) : 0);
   }
 
-  /** Takes memory for `length` bytes in doubling steps, copying what is there. */
+  /** Allocates memory for `length` bytes in doubling steps, copying the existing contents. */
   reserve(length: number): void {
     assert(length <= this.sizeBytes, 'a segment does not grow past its size');
     if (length <= this.bytes.length) return;
@@ -134,13 +145,16 @@ export class Segment {
     this.pool.setFilling(block, this);
   }
 
-  /** Takes memory for `bytes`, which are all that a segment without any is to hold, and copies them. */
+  /** Allocates memory for a segment that has none, and copies `bytes` into it as its whole contents. */
   fillWith(bytes: Uint8Array): void {
     assert(bytes.length <= this.sizeBytes && this.block === undefined, 'what a segment is filled with fits its size');
     if (bytes.length > 0) this.moveTo(this.pool.allocate(this.blockBytesFor(bytes.length)), bytes);
   }
 
-  /** The same without a copy: `read` puts `length` bytes where they stay. False, and nothing done, if it says so. */
+  /**
+   * Like `fillWith`, but without a copy: `read` writes `length` bytes directly into the block. If it fails, this
+   * returns false and changes nothing.
+   */
   fillBy(length: number, read: (target: Uint8Array) => boolean): boolean {
     assert(length <= this.sizeBytes && this.block === undefined, 'what a segment is filled with fits its size');
     const block = this.pool.allocate(this.blockBytesFor(length));
@@ -151,13 +165,13 @@ export class Segment {
     return isRead;
   }
 
-  /** Gives a segment that is new, and whose `length` bytes are elsewhere, its bits: those that it has after `dropBytes`. */
+  /** Allocates the bitmap of a new segment whose `length` bytes are not local, as it would be after `dropBytes`. */
   reserveBits(length: number): void {
     assert(length <= this.sizeBytes && this.block === undefined, 'a segment whose bytes are elsewhere fits its size');
     this.liveBits = resized(this.liveBits, this.blockBytesFor(length));
   }
 
-  /** Gives memory back that a segment which is to be sealed will not use. */
+  /** Releases the memory that a segment which is about to be sealed will not use. */
   trim(): void {
     let needed = PAGE_BYTES;
     while (needed < this.length) needed *= 2;
@@ -165,7 +179,7 @@ export class Segment {
     else if (this.block !== undefined) this.pool.setFilling(this.block, undefined);
   }
 
-  /** Gives the memory back. Live bits stay: the records are live though their bytes are elsewhere. */
+  /** Releases the memory. The live bits stay, because the records are live although their bytes are not local. */
   dropBytes(): void {
     if (this.block !== undefined) this.pool.free(this.block);
     this.block = undefined;
@@ -174,17 +188,17 @@ export class Segment {
     this.sums = undefined;
   }
 
-  /** Takes down what the bytes are, so that single records can be checked. */
+  /** Computes line sums over the bytes, so that single records can be verified. */
   noteBytes(): void {
     this.sums = new LineSums(this.words, this.length);
   }
 
-  /** Whether `sizeBytes` from `offset` on are what was noted; false where nothing was. */
+  /** Returns whether the `sizeBytes` at `offset` match the line sums. It is false if there are no sums. */
   isAsNoted(offset: number, sizeBytes: number): boolean {
     return this.sums?.match(this.words, offset, sizeBytes) === true;
   }
 
-  /** Keeps the bytes as they are until the returned function is called, whatever becomes of the segment. */
+  /** Keeps the bytes unchanged until the returned function is called, whatever happens to the segment. */
   pin(): () => void {
     const block = this.block;
     if (block === undefined) return () => undefined;
@@ -192,13 +206,13 @@ export class Segment {
     return () => this.pool.unpin(block);
   }
 
-  /** Of one that is sealed and raw. */
+  /** Lends the bytes of a sealed, local segment. */
   lend(): Loan {
     assert(this.block !== undefined, 'a segment is lent where its bytes are');
     return new Loan(this.block, this.length);
   }
 
-  /** Its last `sizeBytes` were last used at `usedAt`. */
+  /** Records that the segment's last `sizeBytes` were last used at `usedAt`. */
   noteUse(usedAt: number, sizeBytes: number): void {
     this.usedAt += ((usedAt - this.usedAt) * sizeBytes) / this.length;
   }
@@ -228,8 +242,9 @@ export class Segment {
   }
 
   /**
-   * How often the record at `offset` was read, up to MAX_READS. The count is unary, in the touched bits of the record's first spans, so it
-   * takes no memory of its own. A record that covers fewer spans counts less far.
+   * Returns how often the record at `offset` was read, up to MAX_READS. The count is stored in unary in the touched
+   * bits of the record's first spans, so it takes no extra memory. A record that covers fewer spans has a lower
+   * maximum.
    */
   readsOf(offset: number): number {
     if (!this.isTouched(offset)) return 0;
@@ -238,13 +253,15 @@ export class Segment {
     return reads;
   }
 
-  /** Raises the count of the record at `offset` to `reads`, or as far as it goes. */
+  /** Raises the read count of the record at `offset` to `reads`, or to its maximum. */
   raiseReads(offset: number, reads: number): void {
     for (let read = 0; read < reads && (read === 0 || this.canCount(offset, read)); read++)
       this.setTouched(offset + read * SPAN_BYTES);
   }
 
-  /** Whether the span with this index, counted from the record at `offset`, is one in which no live or future record begins. */
+  /**
+   * Returns whether no live or future record starts in the span with this index, counted from the record at `offset`.
+   */
   private canCount(offset: number, index: number): boolean {
     const at = offset + index * SPAN_BYTES;
     return index < MAX_READS && at + SPAN_BYTES <= this.length && !this.isLive(at);
@@ -271,7 +288,7 @@ export class Segment {
     if (this.touchedBits.length > 0) this.touchedBits = resized(this.touchedBits, block.bytes.length);
   }
 
-  /** Gives a segment for whose bytes or bits room was just reserved the bits of another replica's. Copies both. */
+  /** Copies another replica's bitmaps into a segment whose bytes or bits have just been allocated. */
   restoreBits(live: Uint8Array, touched: Uint8Array): void {
     assert(live.length <= this.liveBits.length && touched.length <= this.liveBits.length, 'bits fit their segment');
     this.liveBits.set(live);
@@ -280,7 +297,7 @@ export class Segment {
     this.touchedBits.set(touched);
   }
 
-  /** Which spans hold a live record, one bit each from the lowest. Borrowed. */
+  /** The borrowed bitmap of the spans that hold a live record, starting at the lowest bit. */
   get live(): Uint8Array {
     return this.liveBits;
   }
@@ -306,21 +323,21 @@ function clearBit(bits: Uint8Array, offset: number): void {
   bits[span >>> 3] = (bits[span >>> 3] ?? 0) & ~(1 << (span & 7));
 }
 
-/** 512 bytes: the sums take 1/256 of the segment, and a small read adds up one line or two. */
+/** A line has 512 bytes, so the sums take 1/256 of the segment, and a small read adds up one or two lines. */
 const LINE_SHIFT = 9;
 const LINE_WORDS_SHIFT = LINE_SHIFT - 2;
 
 /**
- * Sums over the lines of a sealed segment, by which a read tells that the bytes it looks at have not changed since, without a pass over all of
- * the segment. They are in the memory of one node only: no file and no message has them.
+ * Checksums of the lines of a sealed segment, with which a read verifies the bytes that it accesses without a pass over
+ * the whole segment. They exist only in one node's memory, never in a file or message.
  *
- * A sum is linear: it notices every flip of one bit, and of several within 16 neighbouring ones; of other damage it misses one case in
- * 65,536. The checksum of the segment notices those.
+ * A sum is linear. It detects every single-bit flip, and every multi-bit flip within 16 neighbouring bits. It misses
+ * other damage in one case out of 65,536, which the segment's checksum detects.
  */
 class LineSums {
   private readonly sums: Uint16Array;
 
-  /** @param words whole lines, of which the first `length` bytes count */
+  /** @param words Whole lines, of which the first `length` bytes count. */
   constructor(words: Int32Array, length: number) {
     this.sums = new Uint16Array(((length - 1) >>> LINE_SHIFT) + 1);
     for (let line = 0; line < this.sums.length; line++) this.sums[line] = sumOf(words, line);
@@ -330,7 +347,7 @@ class LineSums {
     return this.sums.byteLength;
   }
 
-  /** Whether the lines in which `sizeBytes` from `offset` on lie are what they were. */
+  /** Returns whether the lines that cover `sizeBytes` from `offset` are unchanged. */
   match(words: Int32Array, offset: number, sizeBytes: number): boolean {
     const end = Math.min(((offset + sizeBytes - 1) >>> LINE_SHIFT) + 1, this.sums.length);
     for (let line = offset >>> LINE_SHIFT; line < end; line++) if (sumOf(words, line) !== this.sums[line]) return false;

@@ -1,26 +1,34 @@
 /**
- * The memory under segments: blocks of 4 KiB to 256 KiB carved from SharedArrayBuffers, so that codec workers can work on them in place.
+ * This module allocates the memory of segments: blocks of 4 KiB to 256 KiB carved from SharedArrayBuffers, so that
+ * codec workers can work on them in place.
  *
- * A slab is a reservation of address space, large enough for the C library to map it separately. The operating system backs it page by
- * page as it is touched. Freed regions are reused before untouched ones, and `releaseIdle` returns those that stay unused. JavaScript has
- * no call for that, so it needs a {@link SlabPages}. Without one the pool keeps its high-water mark, except for slabs that become empty:
- * these are dropped, and freed once every thread that has seen them has collected its garbage. The first slabs of a pool are smaller,
- * since a reservation counts where the system does not overcommit memory.
+ * A slab is a reservation of address space, large enough for the C library to map it separately. The operating system
+ * backs it page by page as it is touched. Freed regions are reused before untouched ones, and `releaseIdle` returns
+ * those that stay unused. JavaScript has no call for that, so it needs a {@link SlabPages}. Without one the pool keeps
+ * its high-water mark, except for slabs that become empty: these are dropped, and freed once every thread that has seen
+ * them has collected its garbage. The first slabs of a pool are smaller, since a reservation counts where the system
+ * does not overcommit memory.
  *
- * A slab is cut into regions of the largest block size. A region is used whole, or cut into pages and handed out as aligned runs of a
- * power of two (a buddy system of one region), lowest first. One pool may serve several stores of a node. Placement within the pool is
- * local, and decides nothing that replicas must agree on.
+ * A slab is divided into regions of the largest block size. A region is used whole, or divided into pages that are
+ * handed out as aligned power-of-two runs (a buddy system within one region), lowest first. One pool may serve several
+ * stores of a node. Placement within the pool is local, and affects nothing that replicas must agree on.
  */
 import { assert } from '../../base/assert.js';
 import { PAGE_BYTES } from './layout.js';
 
-/** The largest block. */
+/** The size of the largest block. */
 export const REGION_BYTES = 256 * 1024;
-/** glibc maps whatever is as large by itself, however its threshold has moved; smaller things may come to lie in its heap. */
+/**
+ * The full slab size. glibc always maps an allocation this large separately, however its threshold has moved; smaller
+ * ones may end up in its heap.
+ */
 export const SLAB_BYTES = 32 * 1024 * 1024;
-/** The first slab of a pool; the following ones are as large as all before them together, up to SLAB_BYTES. */
+/** The size of a pool's first slab. Each later slab is as large as all earlier ones together, up to SLAB_BYTES. */
 const FIRST_SLAB_BYTES = 1024 * 1024;
-/** An empty slab is kept unless other slabs have so much idle: this part of what is in use, or a few regions. */
+/**
+ * An empty slab is kept unless other slabs have enough idle memory: this share of what is in use, and at least a few
+ * regions.
+ */
 const KEPT_IDLE_SHARE = 1 / 16;
 const LEAST_KEPT_IDLE_BYTES = 4 * REGION_BYTES;
 
@@ -35,19 +43,25 @@ export interface SlabPages {
 interface Slab {
   readonly buffer: SharedArrayBuffer;
   readonly regionCount: number;
-  /** By region: bytes from its beginning that have been handed out since it was last released, and so are resident. */
+  /**
+   * For each region, the bytes from its start that have been handed out since it was last released and are therefore
+   * resident.
+   */
   readonly touchedBytes: Uint32Array;
-  /** A stack of resident regions of which nothing is handed out. They are taken first. */
+  /** A stack of resident regions with no allocations. They are used first. */
   readonly idleRegions: number[];
-  /** So many regions at the bottom of that stack have been idle since the last `releaseIdle`. */
+  /** The number of regions at the bottom of that stack that have been idle since the last `releaseIdle`. */
   staleCount: number;
   /** Free regions whose pages have been returned to the operating system. */
   readonly releasedRegions: number[];
-  /** Regions below have been taken at some time; the others are untouched. */
+  /** The regions below this index have been used at some time. The others are untouched. */
   nextRegion: number;
 }
 
-/** A region cut in pages. `used[i]` is 1 while page i is handed out; `usedPages` counts them, at least 1. */
+/**
+ * A region that is divided into pages. `used[i]` is 1 while page i is allocated, and `usedPages` counts those pages, at
+ * least 1.
+ */
 interface CutRegion {
   readonly slab: Slab;
   readonly region: number;
@@ -55,24 +69,24 @@ interface CutRegion {
   usedPages: number;
 }
 
-/** Memory handed out. `bytes` is valid until the block is free and unpinned; a new block holds whatever was there. */
+/** An allocated block. `bytes` is valid until the block is freed and unpinned. A new block is not zeroed. */
 export interface Block {
   readonly bytes: Uint8Array;
   readonly words: Int32Array;
   readonly slab: Slab;
   readonly region: number;
   readonly firstPage: number;
-  /** Readers that need the bytes to stay as they are. */
+  /** The number of readers that need the bytes to stay unchanged. */
   pins: number;
-  /** Of whoever reads it later as it is now. */
+  /** The loan of a reader that needs the block's current contents later. */
   loan: Loan | undefined;
-  /** Freed by its owner while pinned; taken back with the last pin. */
+  /** Whether the owner has freed the block. A pinned block is reclaimed when its last pin is removed. */
   freed: boolean;
 }
 
 /**
- * Zeros from `fromByte` on, and up to 7 bytes before it: shared memory is filled one element after the other, so the elements are the largest
- * that there are.
+ * Zeroes a block from `fromByte` on, and up to 7 bytes before it. Shared memory is filled element by element, so this
+ * uses the largest element type.
  */
 export function clearBlock({ bytes }: Block, fromByte = 0): void {
   new Float64Array(bytes.buffer, bytes.byteOffset, bytes.length / 8).fill(0, fromByte >>> 3);
@@ -84,7 +98,10 @@ export interface Filling {
 }
 
 export class SlabPool {
-  /** Counts the segments that stores have opened in it: the clock by which they say what is cold (`Segment.usedAt`). */
+  /**
+   * The number of segments that stores have opened in this pool, which is the clock by which they measure coldness
+   * (`Segment.usedAt`).
+   */
   openings = 0;
   private readonly pages: SlabPages | undefined;
   private slabs: Slab[] = [];
@@ -94,7 +111,7 @@ export class SlabPool {
   private blockBytesTotal = 0;
   private reservedBytes = 0;
   private lingeringBytesTotal = 0;
-  /** Touched, of regions of which nothing is handed out. */
+  /** The touched bytes of the regions with no allocations. */
   private idleBytes = 0;
 
   constructor(pages?: SlabPages) {
@@ -106,22 +123,25 @@ export class SlabPool {
     return this.touchedBytesTotal;
   }
 
-  /** Of that, the regions of which something is handed out: the rest is there for blocks of any size. */
+  /** The part of `slabBytes` in regions that have an allocation. The rest is available for blocks of any size. */
   get regionBytes(): number {
     return this.touchedBytesTotal - this.idleBytes;
   }
 
-  /** Bytes handed out in blocks; the rest of `slabBytes` is idle. */
+  /** The bytes allocated in blocks. The rest of `slabBytes` is idle. */
   get blockBytes(): number {
     return this.blockBytesTotal;
   }
 
-  /** Bytes of blocks that their owners have freed and that only pins hold; part of `blockBytes`. */
+  /** The bytes of blocks that their owners have freed and that only pins retain. They are part of `blockBytes`. */
   get lingeringBytes(): number {
     return this.lingeringBytesTotal;
   }
 
-  /** @param sizeBytes a power of two, 4 KiB..256 KiB. The block is the caller's until it is freed. */
+  /**
+   * Allocates a block, which the caller owns until it frees it.
+   * @param sizeBytes A power of two, 4 KiB..256 KiB.
+   */
   allocate(sizeBytes: number): Block {
     assert((sizeBytes & (sizeBytes - 1)) === 0, 'a block size is a power of two');
     assert(sizeBytes >= PAGE_BYTES && sizeBytes <= REGION_BYTES, 'a block size is in 4 KiB..256 KiB');
@@ -141,7 +161,7 @@ export class SlabPool {
     return this.takePages(cut, 0, pages);
   }
 
-  /** Takes the block back, at once or with its last pin. Its owner must not look at the bytes again. */
+  /** Frees the block, immediately or when its last pin is removed. Its owner must not access the bytes again. */
   free(block: Block): void {
     assert(!block.freed, 'a block is freed once');
     block.freed = true;
@@ -151,7 +171,7 @@ export class SlabPool {
     else this.lingeringBytesTotal += block.bytes.length;
   }
 
-  /** Keeps the bytes of a block as they are, though it be freed, until {@link unpin}. */
+  /** Keeps a block's bytes unchanged until {@link unpin}, even if the block is freed. */
   pin(block: Block): void {
     assert(!block.freed, 'only a block in use is pinned');
     block.pins++;
@@ -274,7 +294,7 @@ export class SlabPool {
     return makeBlock(cut.slab, cut.region, firstPage, pages * PAGE_BYTES);
   }
 
-  /** The region has memory for its first `bytes` from now on. */
+  /** Records that the first `bytes` of the region are resident from now on. */
   private touch(slab: Slab, region: number, bytes: number): void {
     const before = slab.touchedBytes[region] ?? 0;
     if (bytes <= before) return;
@@ -283,8 +303,8 @@ export class SlabPool {
   }
 
   /**
-   * Small slabs stay: they may lie in the heap of the C library. So does the last large one: what is idle in it is soon wanted again, and it
-   * would stay resident until the next collection anyway.
+   * Small slabs are kept because they may lie in the C library's heap. The last large slab is kept too, because its
+   * idle memory is soon needed again and would stay resident until the next garbage collection anyway.
    */
   private maybeDrop(empty: Slab): void {
     if (this.slabs.filter(isLarge).length === 1 || !isLarge(empty)) return;
@@ -309,7 +329,7 @@ function makeBlock(slab: Slab, region: number, firstPage: number, sizeBytes: num
   return { bytes, words, slab, region, firstPage, pins: 0, freed: false, loan: undefined };
 }
 
-/** First page of a free run of `pages`, aligned to its length, or -1. */
+/** Returns the first page of a free run of `pages` that is aligned to its length, or -1. */
 function findRun(used: Uint8Array, pages: number): number {
   for (let first = 0; first < used.length; first += pages) {
     let page = first;
@@ -319,7 +339,7 @@ function findRun(used: Uint8Array, pages: number): number {
   return -1;
 }
 
-/** The first page and the end of each run of free pages. */
+/** Yields the first page and the end of each run of free pages. */
 function* freeRuns(used: Uint8Array): Generator<readonly [number, number]> {
   for (let first = used.indexOf(0); first >= 0;) {
     const nextUsed = used.indexOf(1, first);
@@ -329,9 +349,12 @@ function* freeRuns(used: Uint8Array): Generator<readonly [number, number]> {
   }
 }
 
-/** Bytes of a block as they are now, for a reader that takes its time. Unlike a pin it holds no memory of the pool: they are copied when they have to change. */
+/**
+ * A copy-on-write view of a block's current bytes, for a slow reader. Unlike a pin it retains no pool memory, because
+ * the bytes are copied when the block has to change.
+ */
 export class Loan {
-  /** To be looked up anew in each turn. */
+  /** The bytes. Read this field again in each event-loop iteration. */
   bytes: Uint8Array;
   private readonly block: Block;
 
@@ -342,7 +365,7 @@ export class Loan {
     this.bytes = block.bytes.subarray(0, length);
   }
 
-  /** The block is about to change. */
+  /** Copies the bytes because the block is about to change. */
   detach(): void {
     this.bytes = this.bytes.slice();
     this.end();

@@ -1,4 +1,4 @@
-/** What callers of SegmentStore say and hear. */
+/** This module defines the argument and result types of SegmentStore. */
 import type { ValuePacker } from '../../compression/value-packer.js';
 import type { MarkedCounts } from '../databases.js';
 import type { KeyHash } from '../index/key-hash.js';
@@ -8,59 +8,67 @@ import type { EvictionPolicy } from '../reclaim/memory-cap.js';
 import type { PartitionStore } from './partition-store.js';
 import type { SlabPool } from './slab-pool.js';
 
-/** What must hold of the newest value of the key for a change to be made. An expired value counts as absent. */
+/** The condition that the key's newest value must meet for a change to be made. An expired value counts as absent. */
 export type Condition =
   | { readonly type: 'absent' }
   | { readonly type: 'present' }
   | { readonly type: 'version'; readonly version: number };
 
-/** `expired`: there is a value, but its time is over. I2: a miss may be answered only once its removal is committed. */
+/**
+ * The result of a lookup. `expired` means that there is a value but it has expired; a miss may be returned only once
+ * its removal is committed (I2).
+ */
 export type LookUp = 'hit' | 'miss' | 'expired';
 
-/** What a store counts beside its segments: what is needed to go on with a partition that others have written. */
+/**
+ * The counters that a store keeps in addition to its segments. They are needed to continue with a partition that other
+ * nodes have written.
+ */
 export interface StoreCounters {
   /** The largest time that a change has carried. */
   readonly clockMs: number;
-  /** How far that is ahead of the wall clock. */
+  /** How far `clockMs` is ahead of the wall clock. */
   readonly clockOffsetMs: number;
-  /** Keys that have a value. */
+  /** The number of keys that have a value. */
   readonly keys: number;
-  /** Bytes of values that have an expiry. */
+  /** The bytes of values that have a TTL. */
   readonly expiringBytes: number;
-  /** How many large values were ever begun. */
+  /** The number of large values ever started. */
   readonly largeValues: number;
-  /** Keys whose value has a lower version are over, in ecc mode; 0: none is. */
+  /** In ecc mode, keys whose value has a lower version have been flushed. 0 means that none has. */
   readonly liveFrom: number;
-  /** Of `keys`, those of other databases. */
+  /** The part of `keys` that is in other databases. */
   readonly marked: MarkedCounts;
 }
 
-/** A value as it is to be stored, which has been stored in another way. */
+/** The new stored form of a value that was stored in another form. */
 export interface RepackedValue {
   readonly version: number;
   readonly value: Uint8Array;
-  /** As compression/value-packer.ts has made it. */
+  /** Whether the value has been compressed by compression/value-packer.ts. */
   readonly isPacked: boolean;
 }
 
 export interface SegmentStoreOptions {
   readonly hash: KeyHash;
-  /** Shared by the stores of a node; one of its own by default. */
+  /** The pool that the stores of a node share. The default is a private pool. */
   readonly pool?: SlabPool;
   readonly layout?: SegmentLayout;
-  /** A partition to go on with, which brings hash, pool and layout of its own; an empty one by default. */
+  /**
+   * An existing partition to continue with, which brings its own hash, pool and layout. The default is an empty one.
+   */
   readonly partition?: PartitionStore;
-  /** Of `partition`; zeros by default. */
+  /** The counters of `partition`; zeros by default. */
   readonly state?: StoreCounters;
-  /** Bytes that the store may hold, everything counted; none by default. */
+  /** The memory limit, counting everything. By default there is none. */
   readonly maxBytes?: number;
   readonly policy?: EvictionPolicy;
-  /** Cleaning is finished when nobody writes any more (`Cleaner.stepInOne`): until then it may do with less. */
+  /** Whether cleaning is finished once writes pause (`Cleaner.stepInOne`), so that it may do less until then. */
   readonly cleansAtRest?: boolean;
-  /** Knows the dictionaries with which values are packed; by default none is. */
+  /** The compressor, which knows the dictionaries. By default no value is compressed. */
   readonly packer?: ValuePacker;
   readonly maxKeyBytes?: number;
   readonly maxValueBytes?: number;
-  /** Stands between decisions and the store that carries them out, for whoever wants to see or log the commands. */
+  /** Intercepts the commands between the decisions and the store that executes them, to observe or log them. */
   readonly intercept?: (store: PartitionStore) => LocationCommands;
 }

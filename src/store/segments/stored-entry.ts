@@ -1,6 +1,6 @@
 /**
- * The value that a look-up found, read in place. One instance a store, reused by every look-up: nothing is allocated for a
- * hit until somebody asks for bytes.
+ * The value that a lookup found, read in place. Each store has one instance, which every lookup reuses, so a hit
+ * allocates nothing until the caller asks for bytes.
  */
 import type { ByteSlab } from '../../base/bytes.js';
 import type { ValuePacker } from '../../compression/value-packer.js';
@@ -13,10 +13,10 @@ import type { PinnedValue } from '../requests.js';
 import type { Values } from './values.js';
 
 export class StoredEntry {
-  /** Index tag of the key. */
+  /** The key's index tag. */
   tag = 0;
   location = 0;
-  /** A copy of the value that the next `copyOfValue` is about, made beforehand; it takes it. No part of the state. */
+  /** A copy of the value, made in advance, which the next `copyOfValue` consumes. It is not part of the state. */
   prepared: Uint8Array | undefined;
   private readonly store: PartitionStore;
   private readonly values: Values;
@@ -36,40 +36,40 @@ export class StoredEntry {
     return this.record.version;
   }
 
-  /** 0: never. */
+  /** The expiry time, or 0 if the value never expires. */
   get expiresAtMs(): number {
     return this.record.expiresAtMs;
   }
 
-  /** Whether it is marked as read since it was written or last spared, for `lru`. */
+  /** Whether the value has been marked as read since it was written or last spared, for `lru`. */
   get isTouched(): boolean {
     return this.store.table.get(segmentOf(this.location)).isTouched(offsetOf(this.location));
   }
 
-  /** Its value is that of a hash or another collection: `value` gives the fields (hashes/fields.ts). */
+  /** Whether the value is a hash or another collection, in which case `value` returns its fields (hashes/fields.ts). */
   get isHash(): boolean {
     const { kind } = this.record;
     return kind === RECORD_HASH || kind === RECORD_HASH_HEAD;
   }
 
-  /** Which kind of collection it is; undefined: a string. */
+  /** The kind of collection, or undefined for a string. */
   get collection(): Collection | undefined {
     return this.isHash ? collectionOf(this.record.number) : undefined;
   }
 
-  /** Length of the value, however it is stored. */
+  /** The length of the value, however it is stored. */
   get valueBytes(): number {
     return this.values.valueBytes(this.record);
   }
 
-  /** What its first record has of it: all there is, but for a large one. */
+  /** The value bytes in the first record, which are all the stored bytes unless the value is large. */
   get storedBytes(): number {
     return this.record.valueBytes;
   }
 
   /**
-   * The value. Of one that lies in one record as it is, a view into the store: borrowed until the next look-up or change. A larger or packed one
-   * is put together in memory of its own, which is the caller's.
+   * Returns the value. An uncompressed single-record value is a view into the store, borrowed until the next lookup or
+   * change. A large or compressed value is assembled in new memory, which the caller owns.
    */
   value(): Uint8Array {
     const { record } = this;
@@ -80,7 +80,7 @@ export class StoredEntry {
     return joined;
   }
 
-  /** The value in memory that is the caller's: a piece of `slab` for what is soon dropped. */
+  /** Returns a copy of the value that the caller owns. For a short-lived copy, pass a `slab` to allocate from. */
   copyOfValue(slab?: ByteSlab): Uint8Array {
     const { prepared } = this;
     this.prepared = undefined;
@@ -93,7 +93,11 @@ export class StoredEntry {
     return copy;
   }
 
-  /** The bytes from `from` to `end`, which is excluded, as far as there are any. Of a large value no others are copied. @param target of that length */
+  /**
+   * Returns the bytes from `from` up to but excluding `end`, as far as they exist. No other bytes of a large value are
+   * copied.
+   * @param target A buffer of that length.
+   */
   part(
     from: number,
     end: number,
@@ -111,7 +115,7 @@ export class StoredEntry {
     return target;
   }
 
-  /** Copies the value to `target`, which has room, from `at` on. */
+  /** Copies the value to `target` at `at`, where there must be space for it. */
   copyValue(target: Uint8Array, at: number): void {
     const { record } = this;
     if (isHead(record.kind)) this.values.copyFragments(record, target, at);
@@ -119,7 +123,7 @@ export class StoredEntry {
     this.reread();
   }
 
-  /** The value's bytes without a copy, kept in place until the caller releases them. */
+  /** Returns the value's bytes without a copy, pinned until the caller releases them. */
   pin(): PinnedValue {
     if (this.record.kind === RECORD_PACKED) {
       const value = this.value();
@@ -145,7 +149,7 @@ export class StoredEntry {
     };
   }
 
-  /** Fragments were looked up through the same view: back to the record of the key. */
+  /** Reads the key's record again, because fragment lookups have reused the same view. */
   private reread(): void {
     this.store.readAt(this.location, this.store.found);
   }

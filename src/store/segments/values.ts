@@ -1,6 +1,7 @@
 /**
- * Whole values, however many records they take: what to supersede or remove with one, how to read and write a large one.
- * Also the count of bytes that have an expiry, which is what `ttl` eviction may take.
+ * This module handles whole values, however many records they take: which records to supersede or remove with a value,
+ * and how to read and write a large one. It also counts the bytes that have a TTL, which are what `ttl` eviction may
+ * remove.
  */
 import { assert } from '../../base/assert.js';
 import { packedLength } from '../../compression/value-packer.js';
@@ -29,28 +30,36 @@ import {
 } from './record.js';
 import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
 
-/** A fragment is at least this long, and as its key, unless it is the last: a shorter end of a segment stays empty. */
+/**
+ * Every fragment but the last is at least this long, and at least as long as its key. A shorter remainder of a segment
+ * stays empty.
+ */
 export const MIN_FRAGMENT_BYTES = 2048;
 const NO_REFS = new RecordRefs();
-/** A collection with no more buckets ends as a whole: remains would cost more. */
+/** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
 const FEW_BUCKETS = 16;
-/** So does one with no more than these where there is no memory for remains: their list fits an entry of the log. */
+/**
+ * If there is no memory for a lazy-free record, a collection with at most this many buckets is also deleted in one
+ * step. Their list fits in one log entry.
+ */
 const MOST_BUCKETS_AT_ONCE = 65_536;
 
-/** The fragments of a large value that is being written: 0..count-1 of `version`. Owned by whoever began it. */
+/**
+ * The fragments 0..count-1 of `version` of a large value that is being written. The caller that began the run owns it.
+ */
 export interface FragmentRun {
   readonly key: Uint8Array;
-  /** Of the key. */
+  /** The key's tag. */
   readonly tag: number;
   readonly version: number;
   count: number;
   valueBytes: number;
-  /** What the fragments take in the store. */
+  /** The bytes that the fragments take in the store. */
   fragmentBytes: number;
 }
 
 export class Values {
-  /** Hears of each key that changes or ends. No part of the state. */
+  /** The buffer that is notified of each key that changes or is removed. It is not part of the state. */
   news: KeyEventBuffer | undefined;
   readonly remains: LazyFree;
   private readonly cap: MemoryCap;
@@ -60,7 +69,9 @@ export class Values {
   private readonly placement: Placement;
   private readonly refs = new RecordRefs();
   private expiringBytesTotal = 0;
-  /** Counts large values, each of which is a version of its own for its fragments. Part of the replicated state. */
+  /**
+   * The count of large values, which gives each its own version for its fragments. It is part of the replicated state.
+   */
   private largeCount = 0;
   private keyTotal = 0;
   private markedKeys = NONE_MARKED;
@@ -73,7 +84,7 @@ export class Values {
     this.placement = placement;
   }
 
-  /** Bytes of the live values that have an expiry. */
+  /** The bytes of the live values that have a TTL. */
   get expiringBytes(): number {
     return this.expiringBytesTotal;
   }
@@ -82,12 +93,18 @@ export class Values {
     return this.largeCount;
   }
 
-  /** Keys that have a value, those included whose time is over but that are not removed yet. Too few after a loss (`onLost`). */
+  /**
+   * The number of keys that have a value, including expired ones that are not removed yet. It may be too low after a
+   * loss (`onLost`).
+   */
   get keyCount(): number {
     return this.keyTotal;
   }
 
-  /** Of these, those of other databases; never too few, so that none of them is flushed with database 0. Never written to. */
+  /**
+   * The key counts of the other databases. They are never too low, so that none of their keys is flushed with database
+   * 0. The array is never modified.
+   */
   get marked(): MarkedCounts {
     return this.markedKeys;
   }
@@ -100,8 +117,8 @@ export class Values {
   }
 
   /**
-   * So many records have ended without anybody having read them. A fragment among them counts as a key, since nobody can tell; nor can anybody tell whose
-   * they were, so that other databases keep their counts.
+   * Accounts for records that were lost without being read. A fragment among them counts as a key, because the two
+   * cannot be distinguished. Their databases are unknown too, so the other databases keep their counts.
    */
   onLost(records: number): void {
     this.keyTotal = Math.max(0, this.keyTotal - records);
@@ -109,8 +126,8 @@ export class Values {
   }
 
   /**
-   * Whether a value, whose first record is `view` under `tag`, has lost a fragment: it does not exist any more, and what is left of it only
-   * waits to be ended. Leaves `store.found` elsewhere if the value is large.
+   * Returns whether the value whose first record is `view` under `tag` has lost a fragment. Such a value no longer
+   * exists, and its remaining records only await removal. For a large value this overwrites `store.found`.
    */
   isBroken(tag: number, view: RecordView): boolean {
     if (view.kind !== RECORD_HEAD) return false;
@@ -122,13 +139,18 @@ export class Values {
     return false;
   }
 
-  /** Lists the records of the value whose first is `view` at `location` under `tag`. Leaves `store.found` elsewhere. */
+  /**
+   * Lists the records of the value whose first record is `view` at `location` under `tag`. It overwrites `store.found`.
+   */
   collect(tag: number, location: Location, view: RecordView, refs: RecordRefs): void {
     refs.add(tag, location, view.sizeBytes);
     if (isHead(view.kind)) this.collectFragments(view, refs);
   }
 
-  /** What the records of the value whose first is `view` under `tag` take. Leaves `store.found` elsewhere if the value is large. */
+  /**
+   * Returns the total record size of the value whose first record is `view` under `tag`. For a large value this
+   * overwrites `store.found`.
+   */
   storedBytes(tag: number, location: Location, view: RecordView): number {
     if (view.kind === RECORD_HASH_HEAD) return view.sizeBytes + decodeHashHead(view).storedBytes;
     this.refs.clear();
@@ -136,14 +158,14 @@ export class Values {
     return this.refs.totalBytes();
   }
 
-  /** Version of the records of a value that are found by number: none has it twice. */
+  /** Returns a new, unique version for a value's numbered records. */
   nextRun(): number {
     return ++this.largeCount;
   }
 
   /**
-   * Makes the record at `to` the value of `key` under `tag` in place of the records in `supersedes`. `expiringBytes` is by how much the
-   * bytes with an expiry change.
+   * Makes the record at `to` the value of `key` under `tag`, replacing the records in `supersedes`. `expiringBytes` is
+   * the change in the bytes that have a TTL.
    */
   put(key: Uint8Array, to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
     this.commands.put(to, tag, supersedes);
@@ -156,7 +178,10 @@ export class Values {
     this.expiringBytesTotal += expiringBytes;
   }
 
-  /** As `put`, in place of whatever the key has. @param expiringBytes of the new value */
+  /**
+   * Like `put`, replacing whatever the key currently holds.
+   * @param expiringBytes The bytes of the new value, if it has a TTL.
+   */
   replace(key: Uint8Array, to: Location, tag: number, expiringBytes: number, nowMs = 0): void {
     const { store, refs, head } = this;
     const old = store.find(tag, key, 0, key.length);
@@ -178,12 +203,15 @@ export class Values {
     });
   }
 
-  /** Whether all records of the value whose first is `view` can be read. */
+  /** Returns whether all records of the value whose first record is `view` can be read. */
   isWhole(view: RecordView): boolean {
     return this.missingSegment(view) === 0;
   }
 
-  /** Number of a segment without its bytes in which a fragment of that value may be; 0: all that there is of it is here. */
+  /**
+   * Returns the number of a non-local segment that may hold a fragment of the value, or 0 if all that exists of it is
+   * local.
+   */
   missingSegment(view: RecordView): number {
     if (!isHead(view.kind) || this.store.table.droppedCount === 0) return 0;
     const records = recordsUnder(this.store, view);
@@ -194,7 +222,10 @@ export class Values {
     return 0;
   }
 
-  /** Ends the value whose first record is `view` at `location`; returns the bytes that are dead now. Of a large collection that is its head. */
+  /**
+   * Removes the value whose first record is `view` at `location`. Returns the bytes that have become dead, which for a
+   * large collection are only its head.
+   */
   remove(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
     if (this.leavesRemains(view)) {
       this.commands.together(view.sizeBytes, () => {
@@ -210,13 +241,19 @@ export class Values {
     return bytes;
   }
 
-  /** The value whose first record is `view` is about to end. What a flush or an earlier end has left is no key any more. */
+  /**
+   * Reports that the value whose first record is `view` is about to be removed. Leftovers of a flush or an earlier
+   * removal no longer count as keys.
+   */
   private tellEnd(view: RecordView, reason: RemoveReason): void {
     if (this.news?.isWanted !== true || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
     this.news.onEnded(view.key(), reason);
   }
 
-  /** Ends the key of a collection by its first record alone. In the same step its buckets have to get another head, or remains. */
+  /**
+   * Removes a collection's key by its first record alone. In the same step, its buckets must get another head or a
+   * lazy-free record.
+   */
   removeFirst(tag: number, location: Location, view: RecordView, reason: RemoveReason): void {
     const bytes = this.storedBytes(tag, location, view);
     this.refs.clear();
@@ -224,7 +261,10 @@ export class Values {
     this.endKey(view, bytes, reason);
   }
 
-  /** Removes `refs`, of which the first is `view`. @param bytes of the whole value */
+  /**
+   * Removes `refs`, the first of which is `view`.
+   * @param bytes The size of the entire value.
+   */
   private endKey(view: RecordView, bytes: number, reason: RemoveReason): void {
     this.tellEnd(view, reason);
     this.commands.remove(this.refs, reason);
@@ -248,8 +288,8 @@ export class Values {
   }
 
   /**
-   * Ends those fragments of the large value whose head is `view` that are here; without them it does not exist, and the head only waits
-   * for the others. Returns the bytes that are dead now.
+   * Removes the local fragments of the large value whose head is `view`. The value then no longer exists, and the head
+   * only waits for the other fragments. Returns the bytes that have become dead.
    */
   removeFragments(view: RecordView, reason: RemoveReason): number {
     const records = recordsUnder(this.store, view);
@@ -265,20 +305,23 @@ export class Values {
     return bytes;
   }
 
-  /** Bytes that a large value takes in fragments and head, at least: gaps at ends of segments come on top. */
+  /**
+   * Returns the minimum bytes that a large value takes in fragments and head. Gaps at the ends of segments are
+   * additional.
+   */
   static largeBytes(keyBytes: number, valueBytes: number, fragmentBytes: number): number {
     const count = Math.ceil(valueBytes / fragmentBytes);
     return valueBytes + (count + 1) * (keyBytes + 24) + 32;
   }
 
-  /** Begins a large value, whose fragments nothing names until the head that `headOf` describes is put. */
+  /** Starts a large value. Nothing refers to its fragments until the head that `headOf` describes is put. */
   beginRun(key: Uint8Array, tag: number): FragmentRun {
     return { key, tag, version: ++this.largeCount, count: 0, valueBytes: 0, fragmentBytes: 0 };
   }
 
   /**
-   * Writes the next bytes of a value as fragments. `makeSpace` sees to room for a record of so many bytes, or throws; what has been
-   * written then stays until `dropRun`.
+   * Writes the next bytes of a value as fragments. `makeSpace` frees space for a record of the given size, or throws,
+   * in which case what has been written stays until `dropRun`.
    */
   addToRun(run: FragmentRun, bytes: Uint8Array, makeSpace: (bytes: number) => void): void {
     const { key, tag, version } = run;
@@ -296,12 +339,12 @@ export class Values {
     }
   }
 
-  /** The value of the head that belongs to the fragments of a run. */
+  /** Returns the head value for the fragments of a run. */
   headOf({ version, count, valueBytes }: FragmentRun): Uint8Array {
     return encodeHeadValue({ version, count, valueBytes });
   }
 
-  /** Removes the fragments of a run that never got its head. Their bytes may be elsewhere. */
+  /** Removes the fragments of a run that never got its head. Their bytes need not be local. */
   dropRun({ version }: FragmentRun): void {
     this.refs.clear();
     for (const fragment of this.store.headless.list()) {
@@ -310,7 +353,7 @@ export class Values {
     if (this.refs.count > 0) this.commands.remove(this.refs, 'delete');
   }
 
-  /** The value of a run that never got its head, in memory of its own. All its bytes are here. */
+  /** Returns the value of a run that never got its head, in its own memory. All its bytes must be local. */
   joinRun({ key, tag, version, count, valueBytes }: FragmentRun): Uint8Array {
     const joined = new Uint8Array(valueBytes);
     let at = 0;
@@ -323,20 +366,20 @@ export class Values {
     return joined;
   }
 
-  /** Removes one fragment: one that never got a head, or whose value is to end and has its head elsewhere. */
+  /** Removes one fragment that never got a head, or whose value is being removed while its head is not local. */
   removeFragment(tag: number, location: Location, sizeBytes: number, reason: RemoveReason): void {
     this.refs.clear();
     this.refs.add(tag, location, sizeBytes);
     this.commands.remove(this.refs, reason);
   }
 
-  /** Length of the value in `view`. */
+  /** Returns the length of the value in `view`. */
   valueBytes(view: RecordView): number {
     if (isHead(view.kind)) return decodeHeadValue(view).valueBytes;
     return view.kind === RECORD_PACKED ? packedLength(view.bytes, view.keyEnd) : view.valueBytes;
   }
 
-  /** Copies a large value, whose head is `view`, to `target` from `at` on. */
+  /** Copies the large value whose head is `view` to `target` at `at`. */
   copyFragments(view: RecordView, target: Uint8Array, at: number): void {
     let cursor = at;
     this.eachFragment(view, () => {
@@ -369,7 +412,7 @@ export class Values {
     return location;
   }
 
-  /** How much of a value's remaining bytes the next fragment takes. */
+  /** Returns how many of a value's remaining bytes the next fragment takes. */
   private spaceForFragment(keyBytes: number, remaining: number, makeSpace: (bytes: number) => void): number {
     const enough = Math.min(remaining, Math.max(MIN_FRAGMENT_BYTES, keyBytes));
     let fits = largestValueBytes(RECORD_FRAGMENT, keyBytes, this.placement.availableBytes('write'), false);

@@ -1,13 +1,21 @@
-/** Everything beside its partition that later decisions of a store depend on, as numbers: for snapshots, and the hash of its state. */
+/**
+ * This module serializes, as numbers, all state outside the partition that a store's later decisions depend on.
+ * Snapshots and the state hash use it.
+ */
 import { POLICIES } from '../reclaim/memory-cap.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
-/** In place of a policy: `lru` that keeps large values. */
+/** The policy number that stands for `lru` that keeps large values. */
 const KEEPS_LARGE = POLICIES.length;
-/** Before each list that a store has which knows collections. No number in them is as low. */
+/**
+ * The separator before each list that a store with `knowsCollections` adds. It is lower than any number in the lists.
+ */
 const NEXT_LIST = -(2 ** 32);
 
-/** The policy by its place in the list, or the one behind it. */
+/**
+ * Returns the decision state. The policy is encoded as its index in the list of policies, or as the index after the
+ * last.
+ */
 export function decisionStateOf(store: SegmentStore): readonly number[] {
   return [
     store.clockMs,
@@ -29,7 +37,7 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
   ];
 }
 
-/** A new store takes over what `decisionStateOf` gave. */
+/** Restores the result of `decisionStateOf` into a new store. */
 export function restoreDecisionState(store: SegmentStore, state: readonly number[]): void {
   const [clock = 0, maxBytes = Infinity, policy = 0, descent = 0, write = 0, move = 0] = state;
   const [expiringBytes = 0, largeValues = 0, keyCount = 0] = state.slice(6);

@@ -1,6 +1,6 @@
 /**
- * A SegmentKvStore's state as a stream of bytes: frames with their lengths before them, first one of the store's own, then those
- * of the segments (snapshot-frames.ts).
+ * This module encodes a SegmentKvStore's state as a stream of length-prefixed frames: first the store's own frame, then
+ * those of the segments (snapshot-frames.ts).
  *
  *   snapshot := frame*          frame := length(4 bytes, little-endian) bytes
  *   first    := format(1 byte) founded(1 byte) seedLow(varint) seedHigh(varint) lastVersion(varint) count(varint) upload*
@@ -17,10 +17,10 @@ import type { StoreRestore, StoreSnapshot } from '../store.js';
 import type { UploadState } from '../log/uploads.js';
 
 const FORMAT = 2;
-/** Written only for a store with a clock offset, which needs cluster version 7. */
+/** The format for a store with a clock offset, which needs cluster version 7. Other stores do not use it. */
 const FORMAT_WITH_OFFSET = 3;
 const LENGTH_BYTES = 4;
-/** On disk by their places: only to be added to. */
+/** The refusal codes. Their indexes are stored on disk, so the list may only be appended to. */
 const REFUSALS: readonly Rejection['code'][] = [
   'STORE_FULL',
   'KEY_TOO_LARGE',
@@ -28,19 +28,25 @@ const REFUSALS: readonly Rejection['code'][] = [
   'INVALID_ARGUMENT',
   'OVERLOADED',
 ];
-/** Far above a segment with its bits, or a header with every fragment of the largest value. */
+/**
+ * The maximum frame size. It is far above a segment with its bitmaps, or a header with every fragment of the largest
+ * value.
+ */
 const MAX_FRAME_BYTES = 16 * 1024 * 1024;
 
-/** A piece has more than one segment only while the store does without them, and then it is no longer than this and one segment. */
+/**
+ * A piece holds several segments only while the store has already released them, and is then at most this size plus one
+ * segment.
+ */
 const JOINED_BYTES = 2 * 1024 * 1024;
 
-/** What a SegmentKvStore knows beside its segments. */
+/** The state of a SegmentKvStore in addition to its segments. */
 export interface KvState {
   readonly seed: HashSeed;
   readonly founded: boolean;
   readonly lastVersion: number;
   readonly clockOffsetMs: number;
-  /** Large values on their way. */
+  /** The large values that are being uploaded. */
   readonly uploads: readonly UploadState[];
 }
 
@@ -48,7 +54,7 @@ export class SegmentKvSnapshot implements StoreSnapshot {
   private readonly first: Uint8Array;
   private readonly segments: SegmentSnapshot;
 
-  /** Takes `segments` over, to be released here. */
+  /** Takes ownership of `segments`, which this snapshot releases. */
   constructor(state: KvState, segments: SegmentSnapshot) {
     this.first = encodeState(state);
     this.segments = segments;
@@ -76,9 +82,9 @@ export class SegmentKvSnapshot implements StoreSnapshot {
 }
 
 export interface RestoreDeps {
-  /** An empty store under this seed. */
+  /** Returns an empty store with this seed. */
   newStore(seed: HashSeed): SegmentStore;
-  /** The restored store takes the place of the one before. */
+  /** Replaces the previous store with the restored one. */
   replace(state: KvState, store: SegmentStore): void;
 }
 
@@ -115,7 +121,7 @@ export class SegmentKvRestore implements StoreRestore {
     this.begun = { state, store, loader: new SnapshotLoader(store) };
   }
 
-  /** What has been loaded of a snapshot that turns out to be unusable is of no use either. */
+  /** Discards everything loaded so far if the snapshot turns out to be unusable. */
   private orGiveUp(step: () => void): void {
     try {
       step();
@@ -127,19 +133,19 @@ export class SegmentKvRestore implements StoreRestore {
   }
 }
 
-/** Puts frames together from pieces that are cut anywhere. */
+/** Reassembles frames from pieces that may be split anywhere. */
 class FrameReader {
   private readonly onFrame: (frame: Uint8Array) => void;
   private readonly length = new Uint8Array(LENGTH_BYTES);
   private part: Uint8Array = this.length;
   private used = 0;
 
-  /** @param onFrame takes each frame over. */
+  /** @param onFrame Takes ownership of each frame. */
   constructor(onFrame: (frame: Uint8Array) => void) {
     this.onFrame = onFrame;
   }
 
-  /** Whether the pieces so far end with a frame. */
+  /** Whether the pieces so far end on a frame boundary. */
   get isWhole(): boolean {
     return this.part === this.length && this.used === 0;
   }

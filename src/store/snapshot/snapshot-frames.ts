@@ -1,11 +1,11 @@
 /**
- * The bytes of a store's snapshot. A frame is a run of little-endian 32-bit words: kind, fields, then bits and bytes padded
- * to whole words, and the xxHash32 of all before it.
+ * This module encodes the frames of a store's snapshot. A frame is a sequence of little-endian 32-bit words: the kind,
+ * the fields, then bitmaps and bytes padded to whole words, and finally the xxHash32 of everything before it.
  *
  *   header   kind, version, probe tag, segments, fragments, opened 8, decisions 4 + 8 each, (tag, location, size, version 8) each
  *   segment  kind, number, state, length, live, stripe, checksum, live bits 4, touched bits 4, serial 8, soonest expiry 8, bits, bytes
  *
- * The probe is the tag of fixed bytes: a snapshot under another hash seed belongs to another cluster.
+ * The probe is the tag of a fixed byte string. A snapshot with another hash seed belongs to another cluster.
  */
 import { DcacheError } from '../../base/errors.js';
 import { hashBytes } from '../segments/byte-hash.js';
@@ -20,7 +20,7 @@ const PROBE = Uint8Array.of(0x64, 0x63, 0x61, 0x63, 0x68, 0x65);
 
 export interface SnapshotHeader {
   readonly segmentCount: number;
-  /** Segments ever opened. */
+  /** The number of segments ever opened. */
   readonly opened: number;
   readonly decisionState: readonly number[];
   readonly headless: readonly HeadlessFragment[];
@@ -79,8 +79,8 @@ export function encodeSegment(image: SegmentImage): Uint8Array {
 }
 
 /**
- * Reads one frame. Bits and bytes of the result are views into `bytes`, borrowed as long as it is.
- * @throws DcacheError DATA_CORRUPT, WRONG_CLUSTER
+ * Decodes one frame. The result's bitmaps and bytes are views into `bytes`, and are valid as long as it is.
+ * @throws DcacheError DATA_CORRUPT or WRONG_CLUSTER.
  */
 export function decodeFrame(bytes: Uint8Array, hash: KeyHash): StoreFrame {
   const reader = new Reader(bytes);
@@ -126,7 +126,7 @@ function decodeSegment(reader: Reader): SegmentImage {
   return { number, serial, state, liveBytes, stripe, checksum, soonestExpiryMs, bytes, live, touched };
 }
 
-/** All parts are whole words, so that every frame can be hashed as it lies. */
+/** Writes a frame. All parts are whole words, so that every frame can be hashed in place. */
 class Writer {
   private readonly frame: Uint8Array;
   private readonly view: DataView;
@@ -182,7 +182,10 @@ class Reader {
     return this.view.getFloat64(this.take(8), true);
   }
 
-  /** `items` of at least so many bytes each, if there is room for them: found before memory is taken. */
+  /**
+   * Returns `items` if the frame can hold that many of at least `itemBytes` each. This is checked before memory is
+   * allocated.
+   */
   count(items: number, itemBytes: number): number {
     if (items < 0 || items * itemBytes > this.end - this.at) throw corrupt('a frame is truncated');
     return items;

@@ -1,12 +1,14 @@
 /**
- * Snapshots of a store: a cut between two changes, streamed as frames while changes go on, and the way back.
+ * This module takes and loads snapshots of a store. A snapshot is cut between two changes, and is streamed as frames
+ * while changes continue.
  *
- * Cutting costs no pass over the records: bytes of sealed segments are pinned, the ends that still grow are copied, and
- * so are the bits that say which records are live. The index does not travel; it is rebuilt from the keys. A store
- * restored from the frames has the state hash of the cut and decides like it from there on.
+ * Cutting needs no pass over the records. The bytes of sealed segments are pinned, while the open segments and the live
+ * bitmaps are copied. The index is not transferred; it is rebuilt from the keys. A store restored from the frames has
+ * the state hash of the cut, and makes the same decisions from there on.
  *
- * Segments that the store gives up meanwhile are memory beside the cap as long as they are pinned, so they go first, and each is let go
- * of with its frame. A store that is written over while it is streamed would else be held twice in the end.
+ * Segments that the store releases meanwhile use memory outside the limit for as long as they are pinned, so they are
+ * sent first, and each is unpinned with its frame. Otherwise a store that is overwritten while it is streamed would end
+ * up being held twice.
  */
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
@@ -18,21 +20,24 @@ import { type StoreFrame, decodeFrame, encodeHeader, encodeSegment } from './sna
 import { decisionStateOf, restoreDecisionState } from './decision-state.js';
 
 export interface StoreSnapshot {
-  /** Bytes of all frames, nearly: for progress. */
+  /** The approximate size of all frames, for progress reports. */
   readonly sizeBytes: number;
   readonly segmentCount: number;
-  /** Whether a segment waits for its frame that the store has given up. */
+  /** Whether a segment that the store has released is still waiting for its frame. */
   readonly holdsAlone: boolean;
-  /** The frames, the header first. Each is the caller's; at most one segment is copied at a time. To be walked once. */
+  /**
+   * Yields the frames, starting with the header. The caller owns each frame, and at most one segment is copied at a
+   * time. Iterate it only once.
+   */
   frames(): IterableIterator<Uint8Array>;
-  /** Lets the segments go that are still pinned. To be called once, also when streaming fails. */
+  /** Unpins the remaining segments. Call it once, even if streaming fails. */
   release(): void;
 }
 
 /** A segment whose frame is still to come. */
 interface Waiting {
   readonly image: SegmentImage;
-  /** False for one that is copied, and while the store has the bytes as well. */
+  /** Returns false if the bytes were copied, or while the store also holds them. */
   readonly isHeldAlone: () => boolean;
   readonly unpin: () => void;
 }
@@ -96,7 +101,7 @@ function copied(segment: Segment): Waiting {
   return { image, isHeldAlone: () => false, unpin: () => undefined };
 }
 
-/** Takes frames into an empty store. */
+/** Loads frames into an empty store. */
 export class SnapshotLoader {
   private readonly target: SegmentStore;
   private expected: number | undefined;
@@ -105,15 +110,15 @@ export class SnapshotLoader {
   private decisionState: readonly number[] = [];
   private headless: readonly HeadlessFragment[] = [];
 
-  /** @param target an empty store with the layout and hash of the store that was cut. */
+  /** @param target An empty store with the layout and hash of the store that the snapshot was cut from. */
   constructor(target: SegmentStore) {
     assert(target.partition.table.opened === 0, 'a snapshot is loaded into an empty store');
     this.target = target;
   }
 
   /**
-   * Takes the next frame, which is read during the call only. After an error the store is to be thrown away.
-   * @throws DcacheError DATA_CORRUPT, WRONG_CLUSTER
+   * Loads the next frame, which is read only during the call. After an error, the store must be discarded.
+   * @throws DcacheError DATA_CORRUPT or WRONG_CLUSTER.
    */
   accept(bytes: Uint8Array): void {
     const frame: StoreFrame = decodeFrame(bytes, this.target.partition.hash);
@@ -134,7 +139,7 @@ export class SnapshotLoader {
     }
   }
 
-  /** Ends the load; the store is ready for use. */
+  /** Finishes the load, after which the store is ready for use. */
   finish(): void {
     if (this.expected !== this.loaded) {
       throw corrupt(`${this.loaded} of ${this.expected ?? 'an unknown number of'} segments came`);

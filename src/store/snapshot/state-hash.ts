@@ -1,7 +1,8 @@
 /**
- * One number for the whole state of a store, equal exactly when two replicas hold the same bytes in the same places: index
- * in tag order, segment table, bytes (of sealed segments by their checksum) and fragments without a head. What may differ
- * between replicas is left out: memory under the segments, phase of the index, pins, dropped raw bytes.
+ * This module hashes the whole state of a store. Two replicas have equal hashes exactly when they hold the same bytes
+ * at the same locations. The hash covers the index in tag order, the segment table, the bytes (by checksum for sealed
+ * segments), and the fragments without a head. It omits what may differ between replicas: the memory under the
+ * segments, the growth phase of the index, pins, and dropped raw bytes.
  */
 import { avalanche, hashBytes } from '../segments/byte-hash.js';
 import { IndexCursor } from '../index/hash-index.js';
@@ -20,7 +21,7 @@ class Accumulator {
     this.high = (Math.imul(this.high, 0x85ebca77) + this.low) ^ word;
   }
 
-  /** Any number that is not NaN, Infinity included. */
+  /** Accepts any number except NaN, including Infinity. */
   addNumber(value: number): void {
     const words = new Int32Array(new Float64Array([value]).buffer);
     this.add(words[0] ?? 0);
@@ -42,15 +43,20 @@ class Accumulator {
 }
 
 /**
- * Hash of the state that location commands make: equal at all members of a partition that have carried out the same ones. What each
- * keeps for itself is left out: marks of reads, soonest expiries, segments whose release has begun. 16 hexadecimal digits. Reads everything: for checks, not for requests. */
+ * Returns the hash of the state that location commands produce, as 16 hexadecimal digits. It is equal at all members of
+ * a partition that have executed the same commands. Member-local state is omitted: read marks, earliest expiry times,
+ * and segments whose release has started. It reads everything, so use it for checks and not for requests.
+ */
 export function hashOfPartition(store: PartitionStore): string {
   const hash = new Accumulator();
   addPartition(hash, store);
   return hash.toHex();
 }
 
-/** Hash of a whole store: the partition and everything that its later decisions depend on. 16 hexadecimal digits. */
+/**
+ * Returns the hash of a whole store, as 16 hexadecimal digits. It covers the partition and everything that later
+ * decisions depend on.
+ */
 export function hashOfStore(store: SegmentStore): string {
   const hash = new Accumulator();
   addPartition(hash, store.partition);

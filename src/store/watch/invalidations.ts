@@ -1,23 +1,26 @@
 /**
- * Keys that have changed while somebody may still answer from a copy of them (docs/internals/replication.md, I30). Until each of those has let go, or his
- * time is over, nothing leaves the primary from which the change could be known: to all the world it has not happened yet.
+ * This module tracks keys that have changed while a client may still answer from a cached copy
+ * (docs/internals/replication.md, I30). Until each such holder has dropped its copy or its promise has expired, the
+ * primary sends nothing that could reveal the change, so to all observers it has not happened yet.
  */
 
-/** Somebody has been told to let go of his copies. */
+/** A request to one holder to drop its cached copies. */
 export class Invalidation {
-  /** Undefined when it is over. */
+  /** Undefined once the invalidation has completed. */
   private listeners: (() => void)[] | undefined = [];
 
   get isOver(): boolean {
     return this.listeners === undefined;
   }
 
-  /** Only before it is. */
+  /** Registers a listener for completion. Call it only before the invalidation is over. */
   whenOver(listener: () => void): void {
     this.listeners?.push(listener);
   }
 
-  /** He has answered, or nobody has to wait for him any more. Idempotent. */
+  /**
+   * Completes the invalidation, because the holder has acknowledged it or need no longer be awaited. It is idempotent.
+   */
   end(): void {
     const { listeners = [] } = this;
     this.listeners = undefined;
@@ -31,13 +34,13 @@ export function areOver(recalls: readonly Invalidation[]): boolean {
   return recalls.length === 0 || recalls.every(({ isOver }) => isOver);
 }
 
-/** In place of a tag. */
+/** A value that stands for all keys in place of a tag. */
 export const ALL_KEYS = 'all';
 export type InvalidatedKeys = number | typeof ALL_KEYS;
 
-/** The recalls of one partition that are not over. */
+/** The pending invalidations of one partition. */
 export class PendingInvalidations {
-  /** By the tag of the keys that wait for them. No set is empty. */
+  /** The invalidations by the tag of the keys that wait for them. No set is empty. */
   private readonly byTag = new Map<InvalidatedKeys, Set<Invalidation>>();
   private readonly onOver: () => void;
 
@@ -64,17 +67,20 @@ export class PendingInvalidations {
     });
   }
 
-  /** What an answer about all keys waits for. */
+  /** The invalidations that a reply about all keys must wait for. */
   get all(): readonly Invalidation[] {
     return [...this.byTag.values()].flatMap((recalls) => [...recalls]);
   }
 
-  /** Any key may give any other away from now on. */
+  /** Makes every key wait for all pending invalidations, because any key may now reveal a change to any other. */
   spreadToAll(): void {
     for (const recall of this.all) this.add(ALL_KEYS, recall);
   }
 
-  /** What an answer waits for that is about those keys in one step. From now on each of them would give the others away, and waits as they do. */
+  /**
+   * Returns the invalidations that a reply about these keys in one atomic step must wait for. From now on, each of the
+   * keys could reveal a change to the others, so it waits as they do.
+   */
   of(tags: readonly number[]): readonly Invalidation[] {
     if (!tags.some((tag) => this.concern(tag))) return NO_INVALIDATIONS;
     const recalls = new Set(tags.flatMap((tag) => [...(this.byTag.get(tag) ?? [])]));

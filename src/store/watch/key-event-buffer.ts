@@ -1,7 +1,8 @@
 /**
- * What one store has to say to the table of its node (key-watch.ts). Who watches a key hears at once that it has changed, and reads it as
- * anybody does. Events wait here until the entry of the log is committed that has made them, and only the node that has decided that entry
- * tells them: so each is told at most once, and none of something that a later primary does not have (docs/internals/replication.md, I25).
+ * This module reports one store's changes to its node's watch table (key-watch.ts). A key's watchers are notified
+ * immediately that it has changed, and then read it like any client. Events are buffered here until the log entry that
+ * caused them is committed, and only the node that decided that entry publishes them. Each event is therefore published
+ * at most once, and never for a change that a later primary lacks (docs/internals/replication.md, I25).
  */
 import { copyBytes } from '../../base/bytes.js';
 import type { RemoveReason } from '../segments/location-commands.js';
@@ -10,12 +11,18 @@ import { eventsOf } from './key-events.js';
 import type { KeyWatch } from './key-watch.js';
 import { areOver, NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 
-/** The copies that others have of the keys of a store, where answers wait for them: in ecc mode (invalidations.ts). */
+/**
+ * The cached copies that clients hold of a store's keys, where replies wait for their invalidation, as in ecc mode
+ * (invalidations.ts).
+ */
 export interface KeptCopies {
   readonly isEmpty: boolean;
-  /** @param key undefined: any. @param others recalls that watchers of the key have begun */
+  /**
+   * @param key The changed key, or undefined if any key may have changed.
+   * @param others The invalidations that the key's watchers have started.
+   */
   onChanged(key: Uint8Array | undefined, others: readonly Invalidation[]): void;
-  /** What has to be over before anything is told of those keys. */
+  /** Returns the invalidations that must complete before anything about these keys is revealed. */
   recallsOf(keys: readonly { readonly key: Uint8Array }[]): readonly Invalidation[];
 }
 
@@ -28,9 +35,9 @@ interface Decided {
 export class KeyEventBuffer {
   readonly watch: KeyWatch;
   private readonly copies: KeptCopies | undefined;
-  /** Of the change that is being decided. */
+  /** The events of the change being decided. */
   private fresh: KeyEvent[] = [];
-  /** Ascending by index. */
+  /** The decided events in ascending index order. */
   private readonly decided: Decided[] = [];
 
   constructor(watch: KeyWatch, copies?: KeptCopies) {
@@ -42,13 +49,13 @@ export class KeyEventBuffer {
     return !this.watch.isEmpty || this.copies?.isEmpty === false;
   }
 
-  /** Any key may have changed. */
+  /** Reports that any key may have changed. */
   onAllChanged(): void {
     const recalls = this.watch.onAllChanged();
     this.copies?.onChanged(undefined, recalls);
   }
 
-  /** The key has another value, or another end. Keys are borrowed for the call, here and below. */
+  /** Reports that the key has a new value or expiry time. Here and below, keys are borrowed for the call. */
   onPut(key: Uint8Array, isNew: boolean): void {
     if (!this.isWanted) return;
     this.onChanged(key);
@@ -61,7 +68,7 @@ export class KeyEventBuffer {
     else if (reason === 'evict') this.note({ of: 'e', name: 'evicted', key });
   }
 
-  /** A request has been carried out, or refused. */
+  /** Reports that a request has been executed or refused. */
   onWrite(request: KvRequest, reply: KvReply, nowMs: number): void {
     if (!this.watch.wantsEvents) return;
     const isDone = reply.type === 'transaction' && reply.replies !== null;
@@ -69,7 +76,7 @@ export class KeyEventBuffer {
     for (const event of ofScript ?? eventsOf(request, reply, nowMs)) this.note(event);
   }
 
-  /** What has happened since the last call stands in the log up to `index`. */
+  /** Records that the events since the last call are in the log up to `index`. */
   onLogged(index: number): void {
     if (this.fresh.length === 0) return;
     const recalls = this.fresh.flatMap((event) => this.copies?.recallsOf([event]) ?? NO_INVALIDATIONS);
@@ -84,7 +91,10 @@ export class KeyEventBuffer {
     for (const { events } of this.decided.splice(0, count)) for (const event of events) this.watch.tell(event);
   }
 
-  /** Of raft mode, where what is applied is committed. @param isOwn this process has proposed the entry */
+  /**
+   * Reports an applied entry in raft mode, where applied entries are committed.
+   * @param isOwn Whether this process proposed the entry.
+   */
   onApplied(isOwn: boolean): void {
     if (this.fresh.length === 0) return;
     const events = this.fresh;

@@ -1,4 +1,4 @@
-/** What has happened to keys, in the words of Redis' keyspace notifications, as far as a request and its reply tell it. */
+/** This module derives Redis keyspace notification events from a request and its reply, as far as those reveal them. */
 import { assertNever } from '../../base/assert.js';
 import type { EventClass, HashChange, KeyEvent, KvReply, KvRequest, Lifetime } from '../requests.js';
 
@@ -8,7 +8,10 @@ const DELETED: Happening = ['g', 'del'];
 const OF_STRINGS = { increment: 'incrby', add: 'incrbyfloat', append: 'append', overwrite: 'setrange' } as const;
 const OF_HASHES = { set: 'hset', remove: 'hdel', increment: 'hincrby', add: 'hincrbyfloat' } as const;
 
-/** In their order; none for what has changed nothing. Keys are borrowed from the request. @param nowMs the wall-clock time at which it was decided */
+/**
+ * Returns a request's events in order, or none if it changed nothing. Keys are borrowed from the request.
+ * @param nowMs The wall-clock time at which the request was decided.
+ */
 export function eventsOf(request: KvRequest, reply: KvReply | undefined, nowMs: number): readonly KeyEvent[] {
   if (reply === undefined || reply.type === 'rejected' || !('key' in request)) return [];
   if (request.type === 'transaction') {
@@ -46,7 +49,7 @@ function ofEnd(lifetime: Lifetime, nowMs: number): readonly Happening[] {
   return [lifetime.type === 'until' && lifetime.atMs <= nowMs ? DELETED : ['g', 'expire']];
 }
 
-/** @param count of the fields that are new, or gone */
+/** @param count The number of fields added or removed. */
 function ofFields(change: HashChange, count: number, isGone: boolean): readonly Happening[] {
   const { type, of = 'hash' } = change;
   // The commands of the other types say themselves what they have done; what is left brings a collection from elsewhere.

@@ -1,31 +1,35 @@
 /**
- * The one table of a node that says who wants to hear of keys: of single ones, as clients that wait for elements do, or of kinds of events
- * whatever the key. Stores look here once for each change, and not at all while it is empty (key-event-buffer.ts).
+ * This module is a node's single table of key watchers. A watcher follows individual keys, as blocked clients do, or
+ * classes of events on any key. Stores consult the table once per change, and not at all while it is empty
+ * (key-event-buffer.ts).
  *
- * Nothing of it is replicated. Whoever watches a key does so at the node that leads it, and moves when another one does.
+ * The table is not replicated. A watcher registers at the key's primary, and moves when the primary changes.
  */
 import { toLatin1 } from '../../base/bytes.js';
 import type { EventClass, KeyEvent } from '../requests.js';
 import { NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 
 export interface KeyWatcher {
-  /** How many clients wait there to take something out of the key. */
+  /** The number of this watcher's clients that are waiting to pop from the key. */
   readonly takers: number;
   /**
-   * The key may have changed: a read that begins now sees how. Called in the middle of a change that may never be committed, so it only takes
-   * note. Returns what answers about the key should wait for, if anything.
-   * @param key borrowed; undefined: any
+   * Reports that the key may have changed; a read that starts now sees the change. It is called in the middle of a
+   * change that may never be committed, so it must only take note. Returns the invalidation that replies about the key
+   * should wait for, if any.
+   * @param key The borrowed key, or undefined if any key may have changed.
    */
   onChanged(key: Uint8Array | undefined): Invalidation | undefined;
 }
 
 export class KeyWatch {
-  /** By key, in Latin-1. No set is empty. */
+  /** The watchers by key in Latin-1. No set is empty. */
   private readonly watchers = new Map<string, Set<KeyWatcher>>();
-  /** How many of those keys have each hash: a write to any other key is spared making a string of it. */
+  /**
+   * The number of watched keys with each hash, so that a write to any other key need not convert its key to a string.
+   */
   private readonly hashes = new Map<number, number>();
   private readonly ofAllKeys = new Set<KeyWatcher>();
-  /** The letter of each class that is told. */
+  /** The letters of the event classes that are published. */
   private classes = '';
   private onEvent: (event: KeyEvent) => void = () => undefined;
 
@@ -41,18 +45,21 @@ export class KeyWatch {
     return this.classes.includes(eventClass);
   }
 
-  /** From now on, in place of what was asked for before. @param classes their letters; empty: none */
+  /**
+   * Subscribes to classes of events, replacing the previous subscription.
+   * @param classes The letters of the classes, or empty for none.
+   */
   listen(classes: string, onEvent: (event: KeyEvent) => void): void {
     this.classes = classes;
     this.onEvent = onEvent;
   }
 
-  /** What has happened is committed. */
+  /** Publishes an event whose change is committed. */
   tell(event: KeyEvent): void {
     this.onEvent(event);
   }
 
-  /** Until the function that it returns is called. */
+  /** Watches a key until the returned function is called. */
   watch(key: Uint8Array, watcher: KeyWatcher): () => void {
     const [text, hash] = [toLatin1(key), hashOf(key)];
     const watchers = this.watchers.get(text) ?? new Set();
@@ -82,7 +89,7 @@ export class KeyWatch {
     return [...(watchers ?? []), ...this.ofAllKeys].flatMap((watcher) => watcher.onChanged(key) ?? []);
   }
 
-  /** Any key may be another one than this node has seen: after a flush, a snapshot or a take-over. */
+  /** Reports that any key may differ from what this node has seen, as after a flush, a snapshot or a failover. */
   onAllChanged(): readonly Invalidation[] {
     const all = new Set(this.ofAllKeys);
     for (const watchers of this.watchers.values()) for (const watcher of watchers) all.add(watcher);
@@ -100,7 +107,7 @@ export class KeyWatch {
   }
 }
 
-/** FNV-1a, cut to an integer that needs no memory of its own. */
+/** Returns the FNV-1a hash, truncated to a small integer that needs no heap allocation. */
 function hashOf(key: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);

@@ -1,7 +1,8 @@
 /**
- * Computes segments that are rebuilt where that holds up the main thread least. What somebody waits for is done at once, in the caller's
- * thread, unless it takes long. What is only of use later (for learners, for holders that stay away, scrubs) goes to worker threads, all that
- * has come together as one task of Piscina. Threads start with the first batch that pays, and end when they have had none for a while.
+ * Runs segment rebuilds where they delay the main thread least. Urgent rebuilds run immediately on the caller's thread,
+ * unless they take long. Background rebuilds (for learners, for holders that stay down, and for scrubs) go to worker
+ * threads, batched into one Piscina task. Threads start with the first batch that is worth the overhead, and exit after
+ * being idle for a while.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { Piscina } from 'piscina';
@@ -16,12 +17,12 @@ import type { Outcome, WorkerSetup } from './worker.js';
 
 export interface CodecPoolOptions {
   readonly codec: ErasureCodec;
-  /** Worker threads at most. */
+  /** The maximum number of worker threads. */
   readonly threads: number;
   readonly metrics: Metrics;
-  /** A thread without work ends after this, in ms. */
+  /** The time after which an idle thread exits, in ms. */
   readonly idleTimeoutMs?: number;
-  /** The worker's file; another one than the default is for tests. */
+  /** Overrides the worker's file, for tests. */
   readonly workerFile?: URL;
 }
 
@@ -33,17 +34,18 @@ interface Task {
 }
 
 const IDLE_TIMEOUT_MS = 10_000;
-/** To hand a batch over and to be told of its end costs the main thread about as much. */
+/** The approximate main-thread cost of dispatching a batch and handling its completion. */
 const LEAST_BATCH_MICROSECONDS = 100;
-/** Up to here somebody who waits gets the result sooner from this thread, whose next turn can wait for so long. */
+/** Up to this duration an urgent job finishes sooner on this thread, whose event loop can tolerate that delay. */
 const MAX_INLINE_MICROSECONDS = 400;
-/** Another thread is only of use when there is more than this for one. */
+/** The maximum number of jobs per batch. Another thread helps only if there are more. */
 const MAX_BATCH_JOBS = 16;
-/** Of the checksum. */
+/** The throughput of the checksum. */
 const HASHED_BYTES_PER_MICROSECOND = 1_500;
 /**
- * Codec threads give way a little to the threads that answer clients and heartbeats, and still get a third of a thread's share where all cores
- * are taken. Linux only, where niceness is a thread's own; without the optional @napi-rs/nice it stays at 0.
+ * Codec threads run at a slightly lower priority than the threads that serve clients and heartbeats, and still get a
+ * third of a thread's share when all cores are busy. This applies only on Linux, where niceness is per thread. Without
+ * the optional @napi-rs/nice it stays at 0.
  */
 const NICE_INCREMENT = 5;
 
@@ -65,8 +67,9 @@ export class CodecPool implements RebuildPool {
   }
 
   /**
-   * @param job lies in shared memory, borrowed until the promise settles.
-   * @throws as runRebuild; CODEC_WORKER_LOST when the thread died, and the target is undefined; SHUTTING_DOWN.
+   * @param job Its buffers are in shared memory and are borrowed until the promise settles.
+   * @throws The errors of runRebuild; CODEC_WORKER_LOST if the thread died, which leaves the target's content
+   *   undefined; SHUTTING_DOWN.
    */
   run(job: RebuildJob, priority: RebuildPriority): Promise<number> {
     return new Promise((resolve, reject) => {
@@ -79,12 +82,12 @@ export class CodecPool implements RebuildPool {
     });
   }
 
-  /** Live worker threads. */
+  /** Returns the number of live worker threads. */
   async threadCount(): Promise<number> {
     return (await this.piscina)?.threads.length ?? 0;
   }
 
-  /** Refuses what has not been done, and ends the threads. */
+  /** Rejects the unfinished jobs and terminates the threads. */
   async close(): Promise<void> {
     this.isClosed = true;
     for (const { reject } of this.waiting.splice(0)) reject(closedError());

@@ -1,4 +1,7 @@
-/** A thread of the codec pool: computes a batch of segments in the shared memory in which they lie. Started by Piscina, never imported. */
+/**
+ * A worker thread of the codec pool, which computes a batch of segments in place in shared memory. Piscina starts it;
+ * it is never imported.
+ */
 import { workerData } from 'node:worker_threads';
 import { asDcacheError, type ErrorCode } from '../../base/errors.js';
 import { erasureCode } from '../../erasure/erasure-code.js';
@@ -7,15 +10,15 @@ import { loopKernel, type XorKernel } from '../../erasure/xor-kernel.js';
 import { runRebuild, type RebuildJob } from '../../recovery/rebuild-plan.js';
 import { chooseKernel } from './xor-kernels.js';
 
-/** `workerData`: what a thread runs, the same for its whole life. */
+/** The thread's `workerData`, which is fixed for as long as it runs. */
 export interface WorkerSetup {
   readonly k: number;
   readonly m: number;
-  /** That of the node: one that runs without the addon runs without it in every thread. */
+  /** The node's kernel. A node that runs without the addon does so in every thread. */
   readonly kernel: XorKernel['name'];
 }
 
-/** What came of one job: its checksum, or why there is none. */
+/** The result of one job: its checksum or an error. */
 export type Outcome = { readonly runMs: number } & (
   | { readonly checksum: number }
   | { readonly code: ErrorCode; readonly message: string }

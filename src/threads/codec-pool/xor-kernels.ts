@@ -1,35 +1,40 @@
 /**
- * Chooses the XOR kernel of this process: the native addon where it is installed and works, else the loop in TypeScript.
- * The addon is CommonJS and an optional dependency, hence createRequire; it loads in worker threads too.
+ * Chooses this process's XOR kernel: the native addon if it is installed and works, and otherwise the TypeScript loop.
+ * The addon is CommonJS and an optional dependency, hence createRequire. It also loads in worker threads.
  */
 import { reasonOf } from '../../base/errors.js';
 import { createRequire } from 'node:module';
 import { Block, loopKernel, type XorKernel } from '../../erasure/xor-kernel.js';
 
-/** What this program uses of @ronomon/reed-solomon. */
+/** The part of @ronomon/reed-solomon that this module uses. */
 interface XorAddon {
   XOR(source: Uint8Array, sourceOffset: number, target: Uint8Array, targetOffset: number, size: number): void;
 }
 
 export interface KernelChoice {
   readonly kernel: XorKernel;
-  /** Why the loop was taken, for the one line that the node logs at start; null with the addon. */
+  /** The reason why the loop was chosen, for the node's startup log line. Null if the addon is used. */
   readonly addonProblem: string | null;
 }
 
-/** A call into the addon costs some 85 ns, in which the loop does 256 bytes (measured, Node 20, x64). */
+/** A call into the addon costs about 85 ns, in which the loop processes 256 bytes (measured, Node 20, x64). */
 const ADDON_MIN_BYTES = 256;
 /**
- * The call itself is 1 KiB; the rest is what it costs to leave one run of bytes for another. RS(4,2) as 36 packets in 14 calls or as 33 in
- * 25: at 4 KiB a packet 7.0 us against 7.9, at 16 KiB level in one thread, and 0.96 of the time with two at work (measured, Node 20, x64).
+ * The overhead of an addon call, in bytes. The call itself is worth 1 KiB, and the rest is the cost of switching from
+ * one byte range to another. For RS(4,2) as 36 packets in 14 calls versus 33 packets in 25 calls: with 4 KiB packets it
+ * takes 7.0 us versus 7.9 us; with 16 KiB packets they are equal on one thread, and the first takes 0.96 of the time
+ * with two threads busy (measured, Node 20, x64).
  */
 const ADDON_CALL_BYTES = 8_192;
-/** Below this the views cost more than memcpy saves; at 64 KiB it takes 0.7 of the time (measured, Node 20, x64). */
+/**
+ * Below this size, creating the views costs more than memcpy saves. At 64 KiB it takes 0.7 of the time (measured, Node
+ * 20, x64).
+ */
 const FILL_MIN_BYTES = 16_384;
 
 /**
- * Never throws: a missing or broken addon is a reason to take the loop.
- * @param loadAddon for tests, which have the addon installed and want to be without.
+ * Chooses the kernel and never throws: if the addon is missing or broken, it falls back to the loop.
+ * @param loadAddon Lets tests, which have the addon installed, run without it.
  */
 export function chooseKernel(loadAddon: () => unknown = requireAddon): KernelChoice {
   try {
@@ -48,8 +53,8 @@ function requireAddon(): unknown {
 }
 
 /**
- * The addon aborts the process on equal source and target and on empty memory; ErasureCodec refuses both, and what is
- * short goes to the loop anyway.
+ * Wraps the addon as a kernel. The addon aborts the process on identical source and target and on empty memory.
+ * ErasureCodec refuses both, and short ranges go to the loop anyway.
  */
 function addonKernel(addon: XorAddon): XorKernel {
   return {
@@ -67,10 +72,13 @@ function addonKernel(addon: XorAddon): XorKernel {
   };
 }
 
-/** Its methods work on every Uint8Array, and a view less is made when they are called on that. */
+/** A source of Buffer methods. They work on any Uint8Array, and calling them on it directly saves creating a view. */
 const anyBuffer: { fill(pattern: Uint8Array, start: number, end: number): unknown } = Buffer.alloc(0);
 
-/** TypedArray.set moves shared memory word by word; filling with a pattern as long as what is filled is a memcpy. */
+/**
+ * Copies bytes using `fill`. TypedArray.set copies shared memory word by word, whereas filling with a pattern as long
+ * as the range is a memcpy.
+ */
 function fillBy(source: Uint8Array, from: number, target: Uint8Array, to: number, sizeBytes: number): void {
   const pattern = source.subarray(from, from + sizeBytes);
   anyBuffer.fill.call(target, pattern, to, to + sizeBytes);
@@ -80,7 +88,7 @@ function isXorAddon(value: unknown): value is XorAddon {
   return typeof value === 'object' && value !== null && 'XOR' in value && typeof value.XOR === 'function';
 }
 
-/** One XOR of each kind that a codec makes: long, aligned and not. */
+/** Checks the kernel against the loop with one long XOR of each kind that a codec performs: aligned and unaligned. */
 function agreesWithLoop(kernel: XorKernel): boolean {
   const results = [kernel, loopKernel].map((candidate) => {
     const source = new Block(Uint8Array.from({ length: 1024 }, (_, i) => i * 7));

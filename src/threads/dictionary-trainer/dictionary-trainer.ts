@@ -1,4 +1,7 @@
-/** Makes dictionaries on a thread of their own, which ends with each: that takes about a second, some times a day. */
+/**
+ * Trains a dictionary on a dedicated thread that exits afterwards. This takes about a second and happens a few times a
+ * day.
+ */
 import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
 
 export async function tryDictionaryInWorker(job: TrialJob): Promise<Trial> {

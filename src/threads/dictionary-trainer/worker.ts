@@ -1,2 +1,2 @@
-/** The thread of dictionary-trainer.ts. Started by Piscina, never imported. */
+/** The worker thread of dictionary-trainer.ts. Piscina starts it; it is never imported. */
 export { tryDictionary as default } from '../../compression/dictionary-trial.js';

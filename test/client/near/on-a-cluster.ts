@@ -55,7 +55,7 @@ export function testNearCache(cluster: () => ProcessCluster, mode: Mode): void {
     expect(() => connect({ nearCache: 'much' })).toThrow('a size like');
   });
 
-  test('many who read a key that keeps changing see nothing older than what was answered, each in bytes of his own', async () => {
+  test('many who read a key that keeps changing see nothing older than what was answered, each in bytes of its own', async () => {
     const [reader, writer] = [connect({ nearCache: '1mb', codec: bufferCodec }), connect()];
     let answered = await writer.increment('busy');
     await near(reader, () => reader.get('busy'));

@@ -131,7 +131,7 @@ describe('journals that lack the last moments', () => {
     expect(decodeMap(encodeMap(after))).toEqual(after);
   });
 
-  test('put out who has lived on, once he has let go', () => {
+  test('put out who has lived on, once it has let go', () => {
     const changes = heirs([3, 4, 5], {}, PARTIAL);
     const observed = observe(MAP, 5, changes, { members: nodes(5), lossPolicy: 'reset' });
     expect(planMapChange(MAP, observed)).toBeUndefined();

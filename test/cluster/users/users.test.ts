@@ -47,7 +47,7 @@ describe('somebody is always in charge', () => {
     ]);
   });
 
-  test('so the last admin stays, unless he is the last user at all', () => {
+  test('so the last admin stays, unless it is the last user at all', () => {
     const users = changed([ANN], { name: 'app', role: 'write', password: replace });
     const refused = 'make another user an admin with a password first';
     expect(() => removed(users, 'ann')).toThrow(refused);
@@ -73,7 +73,7 @@ describe('a change', () => {
     expect(changed(users, added)[1]?.passwords).toEqual([somePassword(5), replace.hash]);
   });
 
-  test('closes the door of `default` with his first password, and only he can be without any', () => {
+  test('requires authentication for `default` with its first password, and only it can be without any', () => {
     const open = [ANN, user('default', { passwords: [], needsNoPassword: true })];
     expect(changed(open, { name: 'default', password: replace })[1]).toMatchObject({ needsNoPassword: false });
     expect(changed([ANN], { name: 'bob', role: 'read', password: none })[1]).toMatchObject({ needsNoPassword: false });

@@ -75,7 +75,7 @@ test('requests are looked at one by one', async () => {
   if (!('type' in link)) link.close();
 });
 
-test('a user comes in with his password, with no other, and has to come again when he is gone', async () => {
+test('a user comes in with its password, with no other, and has to come again when it is gone', async () => {
   expect(await dial({ user: 'root', password: 'wrong' })).toMatchObject({ type: 'refused' });
   const link = await dial({ user: 'root', password: 'right' });
   expect(await ask(link, GET)).toMatchObject({ version: 7 });

@@ -73,7 +73,7 @@ async function listen(node: FakeNode, subject: Subject = 'channel', name = NEWS)
   return heard;
 }
 
-test('whoever listens at any node hears what is published at any other, in order, and is counted', async () => {
+test('a client that listens at any node hears what is published at any other, in order, and is counted', async () => {
   const { start } = await cluster(3);
   const [a, b, c] = [await start(0), await start(1), await start(2)];
   const named = await listen(b);
@@ -89,7 +89,7 @@ test('whoever listens at any node hears what is published at any other, in order
   expect((await a.pubSub.names('pattern')).map(String)).toEqual([String(Uint8Array.from(Buffer.from('n*')))]);
 });
 
-test('from when he is told that he listens, nobody misses anything: not at a node that has just come back either', async () => {
+test('from when it is told that it listens, nobody misses anything: not at a node that has just come back either', async () => {
   const { start } = await cluster(2);
   const a = await start(0);
   // It is away, and nobody waits for it.
@@ -119,7 +119,7 @@ test('others go on hearing everything while a node dies', async () => {
   expect(heard.texts).toEqual(counts.map((_, i) => String(i)));
 });
 
-test('who has ended it hears nothing more', async () => {
+test('a client that has ended it hears nothing more', async () => {
   const { start } = await cluster(2);
   const [a, b] = [await start(0), await start(1)];
   const heard = await listen(b);

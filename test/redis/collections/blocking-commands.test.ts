@@ -51,7 +51,7 @@ test('a client waits for members of sorted sets', async () => {
   expect(await several).toBe(`*2\r\n${bulk('c')}*1\r\n*2\r\n${bulk('y')}${bulk('2')}`);
 });
 
-test('who waits longest is served first, and each element goes to one client', async () => {
+test('a client that waits longest is served first, and each element goes to one client', async () => {
   const last = await port.connect();
   const first = worker.ask('BRPOP', 'jobs', '0');
   await untilWaiting(1);
@@ -159,7 +159,7 @@ test('a key of another type has nothing, also where its type has such commands t
   expect(await either).toBe(popped('others', 'element'));
 });
 
-test('whoever may use a key no longer is told so while he waits for it', async () => {
+test('a client that may use a key no longer is told so while it waits for it', async () => {
   const access = new Access();
   const user = { name: 'default', role: 'write', passwords: [], needsNoPassword: true } as const;
   access.setUsers([{ ...user, prefixes: [] }]);
@@ -177,7 +177,7 @@ test('whoever may use a key no longer is told so while he waits for it', async (
   }
 });
 
-test('who comes later leaves to those who wait what they need, and takes what is beyond that', async () => {
+test('a client that comes later leaves to those who wait what they need, and takes what is beyond that', async () => {
   const first = worker.ask('BLPOP', 'jobs', '0');
   await untilWaiting(1);
   let goOn = (): void => undefined;
@@ -209,7 +209,7 @@ test('a pop of which nobody knows what it has taken ends its connection', async 
   await expect(worker.ask('BLPOP', 'jobs', '0')).rejects.toThrow('the connection ended');
 });
 
-test('whoever waits hears what is published meanwhile', async () => {
+test('a client that waits hears what is published meanwhile', async () => {
   await worker.ask('HELLO', '3');
   await worker.ask('SUBSCRIBE', 'news');
   worker.send('BLPOP jobs 0\r\n');

@@ -112,7 +112,7 @@ test('what is sent behind it waits until it is done', async () => {
   expect(await values()).toBe('*2\r\n$1\r\n2\r\n$1\r\n1\r\n');
 });
 
-test('a user renames and copies keys of his own only', async () => {
+test('a user renames and copies keys of its own only', async () => {
   const user: User = {
     name: 'default',
     role: 'write',

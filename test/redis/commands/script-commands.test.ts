@@ -115,7 +115,7 @@ describe('a user', () => {
     expect(asked[0]?.request).toMatchObject({ script: { readsOnly } });
   });
 
-  test('runs scripts about his keys only', async () => {
+  test('runs scripts about its keys only', async () => {
     access.setUsers([{ ...user('write'), prefixes: [Buffer.from('mine:')] }]);
     expect(await client.ask('EVAL', 'return 1', '1', 'yours:1')).toMatch(/^-NOPERM .*yours:1/);
     expect(asked).toEqual([]);

@@ -248,7 +248,7 @@ describe('at the port for cluster clients', () => {
   const [self, other] = [7601, 7602].map((at) => ({ id: String(at), host: '10.0.0.1', port: at })) as [Owner, Owner];
   type Owner = SlotOwners['self'];
 
-  test('one who asks for a key of another node is sent there, unless he is in the middle of a transaction', async () => {
+  test('one who asks for a key of another node is sent there, unless it is in the middle of a transaction', async () => {
     const ofCluster = await FakeRedisPort.open(
       (wanted) =>
         Promise.resolve(wanted.type === 'transaction' ? { type: 'transaction', replies: [DONE, DONE] } : DONE),

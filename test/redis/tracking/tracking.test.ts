@@ -95,7 +95,7 @@ test('a connection of RESP2 is told in the place of another', async () => {
   expect(await say(listener)).toBe('message __redis__:invalidate a');
 });
 
-test('nobody is told the names of keys that are not his', async () => {
+test('nobody is told the names of keys that are not its own', async () => {
   await say(reader, 'CLIENT TRACKING ON BCAST');
   access.setUsers([
     { name: 'default', role: 'read', prefixes: [Buffer.from('shop:')], passwords: [], needsNoPassword: true },
@@ -111,7 +111,7 @@ test.each(['PREFIX a', 'BCAST OPTIN', 'BCAST PREFIX a PREFIX ab', 'REDIRECT 99',
   },
 );
 
-test('who wants no replies gets what is pushed all the same', async () => {
+test('a client that wants no replies gets what is pushed all the same', async () => {
   const silent = ['CLIENT REPLY OFF', 'GET a', 'INCR a', 'NONSENSE', 'CLIENT REPLY ON'];
   expect(await say(reader, 'CLIENT TRACKING ON', ...silent)).toBe('invalidate a');
   expect(await say(reader, 'CLIENT REPLY SKIP', 'INCR a', 'INCR a')).toBe(':3');

@@ -64,7 +64,7 @@ beforeEach(() => {
   [elements, looks, served] = [0, 0, []];
 });
 
-test('who has waited longest is served at once, at whichever node, and nothing is left of the line', async () => {
+test('a client that has waited longest is served at once, at whichever node, and nothing is left of the line', async () => {
   for (const [i, node] of [c, a, b, c].entries()) await node.wait(`${i}`);
   await a.push();
   expect(served).toEqual(['0']);
@@ -88,7 +88,7 @@ test('what has come before the client stands in line is found', async () => {
   expect(served).toEqual(['late']);
 });
 
-test('what comes while he finds nothing gives him another turn', async () => {
+test('what comes while it finds nothing gives it another turn', async () => {
   let tries = 0;
   await b.wait('first', () => {
     if (tries++ > 0) return undefined;
@@ -111,7 +111,7 @@ test('after a take-over the order is what it was, whichever node hears of it fir
   expect([a.watch.takersOf(KEY), b.watch.takersOf(KEY)]).toEqual([0, 1]);
 });
 
-test('who has lost his link gets his place back', async () => {
+test('a client that has lost its link gets its place back', async () => {
   await c.wait('first');
   await b.wait('second');
   c.links.get('a')?.close();
@@ -129,7 +129,7 @@ test('a node that hangs holds others up once, however many wait there', async ()
   expect(served).toEqual(['next']);
 });
 
-test('who cannot ask the key keeps his turn', async () => {
+test('a client that cannot ask the key keeps its turn', async () => {
   let tries = 0;
   await c.wait('first', () => (tries++ < 2 ? Promise.resolve('unsure') : undefined));
   await b.wait('second');
@@ -149,7 +149,7 @@ test('what is being taken when the time is over is not lost', async () => {
   expect(served).toEqual(['taken']);
 });
 
-test('who reaches no line at all tries every few seconds', async () => {
+test('a client that reaches no line at all tries every few seconds', async () => {
   b.follow('out of reach');
   await b.wait('alone');
   await a.push();

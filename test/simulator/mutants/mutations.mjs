@@ -305,7 +305,7 @@ export const MUTATIONS = [
   },
   {
     name: 'turn-not-passed-on',
-    breaks: 'I24: when somebody leaves with his turn, the next one has his',
+    breaks: 'I24: when a waiter leaves with its turn, the next one gets a turn',
     file: 'src/service/waiting/wait-queues.ts',
     find: '} else if (this.hold?.place === place) this.passOn();',
     put: '} else if (this.hold?.place === place) this.hold.cancel();',

@@ -1,6 +1,6 @@
 /**
- * What a person is told about lost groups, and what is done on a person's word, while this node leads (cluster/loss/loss-plan.ts). The word
- * is passed on to the planner, which declares a loss as soon as it may be.
+ * Reports lost groups to the operator and accepts the operator's decisions while this node is leader
+ * (cluster/loss/loss-plan.ts). Decisions are passed to the planner, which declares a loss as soon as that is allowed.
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { ClusterMap, Group } from '../../../cluster/map/cluster-map.js';
@@ -14,7 +14,7 @@ export interface DataLossesDeps {
   readonly monitor: NodeObserver;
   readonly scheduler: Scheduler;
   readonly map: () => ClusterMap;
-  /** What is planned may have changed. */
+  /** Called when a request may have changed the plan. */
   readonly onAsked: () => void;
 }
 
@@ -27,15 +27,15 @@ export class DataLosses {
     this.waiters = new AppliedWaiters(deps.scheduler);
   }
 
-  /** What declaring the loss of the groups that are lost would do now; empty: none is. */
+  /** Previews the effect of declaring the loss of the lost groups now. The result is empty if no group is lost. */
   preview(): readonly LossPreview[] {
     return this.deps.monitor.previewLosses(this.deps.scheduler.nowMs());
   }
 
   /**
-   * Declares the losses of these groups. Resolves when that is in force.
-   * @param losses as `preview` has told them. Rejects with INVALID_ARGUMENT when that is not how things are any more, with
-   * NOT_ENOUGH_NODES while a node is not up that has to begin empty.
+   * Declares the losses of these groups. Resolves when the declaration has been applied. Rejects with INVALID_ARGUMENT
+   * if the preview is out of date, and with NOT_ENOUGH_NODES while a node that must start empty is down.
+   * @param losses The losses as returned by `preview`.
    */
   async accept(losses: readonly GroupEpoch[]): Promise<void> {
     const known = this.preview();
@@ -56,7 +56,10 @@ export class DataLosses {
     await this.waiters.until(() => losses.every(isOver));
   }
 
-  /** Nobody needs to be told any more of the losses that the map tells of. Resolves when that is in force. */
+  /**
+   * Acknowledges the losses recorded in the map, so that they are no longer reported. Resolves when that has been
+   * applied.
+   */
   async acknowledge(): Promise<void> {
     const told = this.deps.map().groups.filter(({ loss }) => loss !== 'none');
     const acknowledged = told.map(({ id: group, lossGeneration }) => ({ group, lossGeneration }));

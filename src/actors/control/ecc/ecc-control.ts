@@ -1,6 +1,7 @@
 /**
- * What the control side does in ecc mode beside Raft: sends this node's heartbeats, has a heartbeat monitor while it leads, and
- * tells the main thread the cluster map. Owned by the control actor, from when the node has a place in the cluster.
+ * The control thread's work in ecc mode besides Raft: it sends this node's heartbeats, runs the heartbeat monitor while
+ * this node is leader, and passes the cluster map to the main thread. The control actor owns it once the node is
+ * enrolled in the cluster.
  */
 import { assert, assertNever } from '../../../base/assert.js';
 import { isIncarnation } from '../../../base/ids.js';
@@ -24,10 +25,10 @@ export interface EccControlDeps extends Pick<
   'log' | 'transport' | 'scheduler' | 'logger' | 'mainLiveness' | 'publishLease'
 > {
   readonly ecc: EccOptions;
-  /** This node, with its raft id. */
+  /** This node's identity, including its raft id. */
   readonly speaker: NodeIdentity;
   readonly raft: RaftStateMachine;
-  /** Between two heartbeats of Raft's leader. */
+  /** The interval between the Raft leader's heartbeats. */
   readonly raftHeartbeatMs: number;
   readonly state: ClusterState;
   readonly isLogOverdue: () => boolean;
@@ -38,12 +39,12 @@ export class EccControl {
   private readonly deps: EccControlDeps;
   private readonly self: ControlSender;
   private readonly sender: HeartbeatSender;
-  /** While this node leads. */
+  /** Set while this node is the Raft leader. */
   private monitor: HeartbeatMonitor | undefined;
-  /** One for each time of leading. */
+  /** Replaced for each period of leadership. */
   private renewals: LeaseRenewals;
   private softState: SoftState = { leader: 0, role: 'follower' };
-  /** Of the last entry that has been applied here. */
+  /** The position of the last entry applied on this node. */
   private applied = { index: 0, term: 0 };
 
   constructor(deps: EccControlDeps) {
@@ -85,19 +86,19 @@ export class EccControl {
     this.sender.stop();
   }
 
-  /** Raft has had something to do: its heartbeats may be under way. */
+  /** Called when Raft has had work due, so its heartbeats may be going out. */
   onRaftDue(): void {
     if (this.monitor === undefined) return;
     this.monitor.onAwake();
     this.sender.onAwake();
   }
 
-  /** This thread was woken by time: perhaps since Raft's leader is silent. */
+  /** Called when a timer woke this thread, possibly because the Raft leader is silent. */
   onAwake(): void {
     if (this.monitor === undefined) this.sender.onAwake();
   }
 
-  /** Heartbeats and answers to them go in the same messages. */
+  /** Piggybacks heartbeats and their replies on outgoing Raft messages. */
   onRaftSends(): void {
     if (this.monitor === undefined) this.sender.onAwake();
     else this.renewals.onRaftSends();
@@ -107,12 +108,12 @@ export class EccControl {
     this.sender.onReport(report);
   }
 
-  /** Undefined unless this node leads. */
+  /** Undefined unless this node is leader. */
   get losses(): DataLosses | undefined {
     return this.monitor?.losses;
   }
 
-  /** Undefined unless this node leads. */
+  /** Undefined unless this node is leader. */
   get drains(): NodeDrains | undefined {
     return this.monitor?.drains;
   }
@@ -142,14 +143,14 @@ export class EccControl {
     this.monitor?.onReadState(state);
   }
 
-  /** All of `entries` has been applied to the cluster's state, and the main thread been told. */
+  /** Called after all `entries` have been applied to the cluster state and the main thread has been notified. */
   onCommitted(entries: readonly Entry[]): void {
     const last = entries.at(-1);
     if (last === undefined) return;
     this.onApplied(last.index, last.term);
   }
 
-  /** The state is that of a snapshot. */
+  /** Called after the state has been restored from a snapshot. */
   onRestored({ index, term }: SnapshotMetadata): void {
     this.onApplied(index, term);
   }
@@ -200,7 +201,7 @@ export class EccControl {
     this.monitor.start();
   }
 
-  /** After which what goes along with Raft's heartbeats goes by itself. */
+  /** The delay after which a message that normally piggybacks on Raft heartbeats is sent on its own. */
   private get latestMs(): number {
     const { ecc, raftHeartbeatMs } = this.deps;
     const { heartbeatMs } = ecc.timings;
@@ -224,26 +225,27 @@ export class EccControl {
 }
 
 interface LeaseRenewalsDeps {
-  /** Between two heartbeats of a node. */
+  /** The interval between two heartbeats of a node. */
   readonly heartbeatMs: number;
-  /** Between two messages of Raft to everybody; with more than `heartbeatMs` nothing waits. */
+  /** The interval between two Raft broadcasts. If it exceeds `heartbeatMs`, no reply is deferred. */
   readonly raftHeartbeatMs: number;
   readonly nowMs: () => number;
   send(raftId: number, reply: HeartbeatReply): void;
 }
 
-/** Heartbeats that a node may have left out, and still be given its answers later. */
+/** The number of heartbeats that a node may miss and still have its replies deferred. */
 const REGULAR = 2;
 
 /**
- * Answers to heartbeats that only go on with a lease wait for the next message of Raft to the same node: one message wakes it, in place of two.
- * Whatever is new in an answer, and a node that was silent, are told at once.
+ * Defers heartbeat replies that only renew a lease until the next Raft message to the same node, so that the node wakes
+ * once instead of twice. Replies with new information, and replies to a node that was silent, are sent immediately.
  *
- * A lease counts from the sending of its heartbeat, so an answer that waits makes it no longer, only later known.
+ * A lease counts from the sending of its heartbeat, so deferring a reply does not lengthen the lease. The node only
+ * learns of it later.
  */
 export class LeaseRenewals {
   private readonly deps: LeaseRenewalsDeps;
-  /** By raft id: what the node has been answered, without the number of its heartbeat. */
+  /** The last reply to each node, without its heartbeat sequence number, by raft id. */
   private readonly reported = new Map<number, { readonly text: string; readonly atMs: number }>();
   private readonly waiting = new Map<number, HeartbeatReply>();
 
@@ -266,7 +268,7 @@ export class LeaseRenewals {
     }
   }
 
-  /** Raft has something to tell the others. */
+  /** Sends the deferred replies along with outgoing Raft messages. */
   onRaftSends(): void {
     for (const [raftId, reply] of this.waiting) this.deps.send(raftId, reply);
     this.waiting.clear();

@@ -1,9 +1,9 @@
 /**
- * Tells the Raft leader in regular intervals that this node lives, and what its main thread reports, and publishes the leases
- * that come back (docs/internals/replication.md). Runs on every node, the leader included.
+ * Sends periodic heartbeats with the main thread's report to the Raft leader, and publishes the leases that come back
+ * (docs/internals/replication.md). It runs on every node, including the leader.
  *
- * A lease counts from when its heartbeat was sent. When the main thread hangs, nothing is sent: the lease runs out, and the
- * leader takes this node out of its groups.
+ * A lease counts from the sending of its heartbeat. While the main thread hangs, no heartbeats are sent: the lease
+ * expires, and the leader removes this node from its groups.
  */
 import type { Logger } from '../../../base/log.js';
 import type { EccTimings } from '../../../cluster/leases/ecc-timings.js';
@@ -25,10 +25,10 @@ import { MainWatchdog } from '../main-watchdog.js';
 export interface HeartbeatSenderDeps {
   readonly self: GroupMember;
   readonly zone: string;
-  /** Until the first report. */
+  /** The saved incarnations to report until the main thread's first report. */
   readonly resumes?: DataReport['resumes'] | undefined;
   readonly timings: EccTimings;
-  /** From one heartbeat to the next if nothing else wakes this thread. */
+  /** The interval between heartbeats if nothing else wakes this thread. */
   readonly latestMs: number;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
@@ -36,15 +36,15 @@ export interface HeartbeatSenderDeps {
   readonly mainLiveness: () => number;
   /** No heartbeats are sent while a write to the Raft log is overdue (I38). */
   readonly isLogOverdue: () => boolean;
-  /** Raft id, 0 while none is known. */
+  /** Returns the leader's raft id, or 0 while no leader is known. */
   readonly leader: () => number;
-  /** May get lost. */
+  /** Sends a heartbeat, which may be lost. */
   send(leader: number, heartbeat: Heartbeat): void;
   publishLease(grant: LeaseGrant): void;
   onLetGo(groups: readonly GroupEpoch[]): void;
   onHandOver(groups: readonly GroupEpoch[]): void;
   onLeaveRefused(): void;
-  /** The leader's word on groups of which too few members are up has changed. */
+  /** Called when the leader's list of groups with too few running members has changed. */
   onUnavailableGroups(troubles: readonly UnavailableGroup[]): void;
 }
 
@@ -54,7 +54,10 @@ export class HeartbeatSender {
   private readonly mainWatchdog: MainWatchdog;
   private report: DataReport;
   private isStopped = false;
-  /** A life may be put in the place of another only when the journal names it. The main thread reports nothing before (I31). */
+  /**
+   * An incarnation may replace another only once the journal names it. The main thread reports nothing until then
+   * (I31).
+   */
   private waitsForJournal: boolean;
   private reportedUnavailableGroups = '[]';
   private answeredIn = 0;
@@ -81,7 +84,7 @@ export class HeartbeatSender {
     this.timer.start();
   }
 
-  /** This thread is awake, and will soon have something to tell the leader anyway. */
+  /** Sends a heartbeat if one is nearly due, since this thread is awake anyway. */
   onAwake(): void {
     this.timer.onAwake();
   }
@@ -91,7 +94,7 @@ export class HeartbeatSender {
     this.timer.stop();
   }
 
-  /** What the main thread has to say from now on. What others wait for is told at once. */
+  /** Sets the main thread's report for future heartbeats. Changes that other nodes wait for are sent immediately. */
   onReport(report: DataReport): void {
     const isNew = this.waitsForJournal || !sameRequests(report, this.report);
     this.waitsForJournal = false;
@@ -101,7 +104,7 @@ export class HeartbeatSender {
     if (isNew || isNextTurn) this.beat();
   }
 
-  /** There is another leader, who knows nothing of this node. */
+  /** Sends a heartbeat immediately to a new leader, which knows nothing about this node. */
   onLeader(): void {
     this.beat();
   }

@@ -1,8 +1,14 @@
-/** The lease of this node, published by the control thread and read by the main thread before every answer (I4(e)). */
+/**
+ * Holds this node's lease in shared memory. The control thread publishes it, and the main thread reads it before every
+ * reply (I4(e)).
+ */
 import type { LeaseGrant } from '../../../cluster/leases/lease-holder.js';
 import { newPublishedNumbers, type Numbers, NumbersReader, NumbersWriter } from '../../runtime/published-numbers.js';
 
-/** Groups that a grant is not for are bits. A grant that leaves out others than these is not published. */
+/**
+ * The size of the bitmap of groups excluded from a grant. A grant that excludes a group beyond this range is not
+ * published.
+ */
 const MAX_GROUPS = 1_024;
 const WORD_BITS = 32;
 const EXCEPTIONS = Array.from({ length: MAX_GROUPS / WORD_BITS }, (_, word) => `except${word}` as const);
@@ -10,16 +16,19 @@ const NAMES = ['leaseEndMs', 'leaseMapIndex', ...EXCEPTIONS] as const;
 
 type LeaseNumbers = Numbers<(typeof NAMES)[number]>;
 
-/** As the main thread reads it. */
+/** A lease grant as the main thread reads it. */
 export interface PublishedGrant {
   readonly leaseEndMs: number;
-  /** The grant counts from when the map is applied up to here. */
+  /** The grant is usable once the map has been applied up to this index. */
   readonly leaseMapIndex: number;
-  /** It says nothing of these groups. */
+  /** The groups that the grant does not cover. */
   readonly exceptGroups: readonly number[];
 }
 
-/** Shared by the two threads; at first a lease that has run out long ago. Times are `Scheduler.nowMs`, which threads share. */
+/**
+ * Allocates the memory shared by the two threads, initially with a long-expired lease. Times are on the
+ * `Scheduler.nowMs` clock, which all threads share.
+ */
 export function newLeaseMemory(): SharedArrayBuffer {
   return newPublishedNumbers(NAMES);
 }
@@ -38,8 +47,9 @@ export function leasePublisher(memory: SharedArrayBuffer): (grant: LeaseGrant) =
 }
 
 /**
- * The latest grant; the same object as long as it is the latest. One that is not usable yet, because the main thread has not
- * applied the map that far, does not end an earlier one: whoever reads keeps that.
+ * Returns a function that reads the latest grant, and returns the same object until the grant changes. A grant that is
+ * not yet usable, because the main thread has not applied the map far enough, does not cancel an earlier one: the
+ * caller must keep that.
  */
 export function leaseReader(memory: SharedArrayBuffer): () => PublishedGrant {
   const reader = new NumbersReader(memory, NAMES);
@@ -68,25 +78,25 @@ function groupsIn(numbers: LeaseNumbers): readonly number[] {
 }
 
 export interface LeaseReaderDeps {
-  /** The newest. */
+  /** Returns the latest grant. */
   readonly readGrant: () => PublishedGrant;
-  /** The clock that `leaseEndMs` is on. */
+  /** Reads the clock that `leaseEndMs` refers to. */
   readonly nowMs: () => number;
 }
 
 /**
- * The main thread's view of the lease that the control thread holds for this node (docs/internals/replication.md, I4). A grant comes with a map
- * index and counts from when this thread has itself applied the map that far; one that does not count yet does not end an
- * earlier one.
+ * The main thread's view of the lease that the control thread holds for this node (docs/internals/replication.md, I4).
+ * A grant carries a map index and becomes usable once this thread has applied the map up to that index. A grant that is
+ * not yet usable does not cancel an earlier one.
  *
- * It may leave groups out (I4 f): for these an earlier one goes on to its own end.
+ * A grant may exclude groups (I4 f). For those, the earlier grant runs until its own expiry.
  */
 export class LeaseReader {
   private readonly deps: LeaseReaderDeps;
   private mapIndex = 0;
-  /** The latest end among the grants that have become usable. Never goes back: a grant is not taken back. */
+  /** The latest expiry among the grants that have become usable. It never decreases, because grants are not revoked. */
   private endMs = 0;
-  /** By group, of those that the grant with that end leaves out. */
+  /** The earlier expiry of each group that the latest grant excludes, by group. */
   private earlierEndsMs: ReadonlyMap<number, number> = new Map();
 
   constructor(deps: LeaseReaderDeps) {
@@ -94,7 +104,8 @@ export class LeaseReader {
   }
 
   /**
-   * Whether this node may answer now for what it leads in that group. Reads the clock, so it is asked after the value has been taken (I4 e).
+   * Returns whether this node may currently reply as a primary in that group. It reads the clock, so call it after
+   * reading the value (I4 e).
    */
   isHeldFor(group: number): boolean {
     this.look();
@@ -106,7 +117,7 @@ export class LeaseReader {
     return Math.max(0, this.endOf(group) - this.deps.nowMs());
   }
 
-  /** For most groups. 0: no lease. */
+  /** The remaining lease time for groups that the grant does not exclude, or 0 without a lease. */
   get leftMs(): number {
     this.look();
     return Math.max(0, this.endMs - this.deps.nowMs());
@@ -119,8 +130,8 @@ export class LeaseReader {
   }
 
   /**
-   * Notes the newest grant, if it counts. To be called more often than grants come: a node that is asked for nothing yet would miss those
-   * that count, and find, when a change of the map makes it a primary, only one that names the change after.
+   * Adopts the latest grant if it is usable. Call it more often than grants arrive. Otherwise an idle node would miss
+   * the usable grants and, when a map change makes it a primary, find only a grant that requires the following change.
    */
   look(): void {
     const { leaseEndMs, leaseMapIndex, exceptGroups } = this.deps.readGrant();

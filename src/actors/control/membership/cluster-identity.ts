@@ -1,9 +1,10 @@
 /**
- * Which cluster this node belongs to and under which raft id: kept in the log's folder, told to every peer.
+ * Tracks which cluster this node belongs to, and under which raft id. Both are stored in the log directory and sent to
+ * every peer.
  *
- * Invariants: the raft id is durable before the node takes part in Raft. The cluster id is durable, and from then on every
- * other cluster is refused, no later than the first entry behind the founding one: until then nothing that a client was
- * told can depend on it, so a founding that lost the race may still be overwritten.
+ * Invariants: the raft id is durable before the node participates in Raft. The cluster id is durable no later than the
+ * first entry after the founding entry, and every other cluster is refused from then on. Before that point no reply to
+ * a client can depend on it, so a founding that lost the race may still be overwritten.
  */
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import type { ClusterId, RaftId } from '../../../base/ids.js';
@@ -14,7 +15,7 @@ import type { LogBatch, RaftLog } from '../../../raft/log-store.js';
 import { EMPTY_CONF_STATE, type ConfState, type Entry } from '../../../raft/types.js';
 import { decodeDescription } from '../snapshots/snapshot-description.js';
 
-/** The outcome of finding a place: the raft id, and what the node knows of the cluster. */
+/** The result of founding or joining a cluster: the raft id, and what the node knows about the cluster. */
 export type Enrollment =
   | { readonly type: 'found'; readonly raftId: RaftId; readonly founders: readonly number[] }
   | {
@@ -28,10 +29,10 @@ export class ClusterIdentity {
   private readonly log: RaftLog;
   private self: NodeIdentity;
   private readonly clusterVersion: () => number;
-  /** The first founding entry in the log, while the node does not belong to its cluster for good. */
+  /** The first founding entry in the log, until the node belongs to its cluster permanently. */
   private tentative: { readonly clusterId: ClusterId; readonly index: number } | undefined;
 
-  /** @param clusterVersion as it has been applied */
+  /** @param clusterVersion Returns the applied cluster version. */
   constructor(log: RaftLog, self: NodeIdentity, clusterVersion: () => number) {
     this.log = log;
     this.self = self;
@@ -47,7 +48,7 @@ export class ClusterIdentity {
     return this.log.identity()?.clusterId;
   }
 
-  /** Asked for with everything that a peer sends. */
+  /** Returns this node's current identity. Called for every message from a peer. */
   speaker(): NodeIdentity {
     const { raftId, clusterId = '', self } = this;
     const clusterVersion = this.clusterVersion();
@@ -69,7 +70,10 @@ export class ClusterIdentity {
     return encodeMemberCommand({ type: 'found', clusterId: clusterId as ClusterId, founders });
   }
 
-  /** Called before `entries`, and a snapshot, become durable: what is new in them must not be met by a release that cannot read it. */
+  /**
+   * Raises the log's version before `entries` and the snapshot become durable, so that an older release never opens
+   * data that it cannot read.
+   */
   beforeAppend({ entries, snapshot }: Pick<LogBatch, 'entries' | 'snapshot'>): void {
     if (snapshot !== undefined) this.log.raiseVersion(decodeDescription(snapshot.data).members.version);
     for (const entry of entries) {
@@ -80,8 +84,8 @@ export class ClusterIdentity {
   }
 
   /**
-   * Called before `entries` become durable. Several leaders may have proposed a founding, and only the first in the log
-   * counts; whatever else but empty entries lies behind it was proposed by a leader that had applied it.
+   * Called before `entries` become durable. Several leaders may have proposed a founding entry, and only the first in
+   * the log counts. Any other non-empty entry after it was proposed by a leader that had applied it.
    */
   private onAppend(entries: readonly Entry[]): void {
     if (this.clusterId !== undefined) return;
@@ -96,7 +100,7 @@ export class ClusterIdentity {
     }
   }
 
-  /** The founding entry is committed. */
+  /** Records the cluster id once the founding entry is committed. */
   belongTo(clusterId: ClusterId): void {
     const identity = this.log.identity();
     if (identity === undefined || identity.clusterId === clusterId) return;

@@ -1,6 +1,6 @@
 /**
- * Finds the place of a node with an empty data folder: asks all first members who they are, round after round, until
- * cluster/membership/admission.ts has a decision, and carries that out.
+ * Enrolls a node that has an empty data directory. It polls all founding members for their identities, round after
+ * round, until cluster/membership/admission.ts reaches a decision, and then executes that decision.
  */
 import { assertNever } from '../../../base/assert.js';
 import { DcacheError, UnsafeAddress } from '../../../base/errors.js';
@@ -19,25 +19,28 @@ const JOIN_TIMEOUT_MS = 15_000;
 export interface FoundingDeps {
   readonly speaker: () => NodeIdentity;
   readonly founders: readonly Founder[];
-  /** Whether it is to take the place of the node of its name though that one was at another address. */
+  /** Whether this node replaces the member of the same name even though that member had another address. */
   readonly replaces: boolean;
   readonly transport: PeerTransport;
   readonly scheduler: Scheduler;
-  /** Spreads the rounds of several nodes. */
+  /** Adds jitter, so that the rounds of several nodes do not coincide. */
   readonly prng: Prng;
   onPlace(place: Enrollment): void;
-  /** Called after each round that did not end the search; undefined when nothing but waiting is to be done. */
+  /** Called after each inconclusive round. `obstacle` is undefined if the node only has to wait. */
   onProgress(obstacle: string | undefined): void;
-  /** A defect; the search has ended. */
+  /** Called on an internal error, which terminates the search. */
   onFailure(error: unknown): void;
 }
 
 export class Founding {
   private readonly deps: FoundingDeps;
-  /** Names of the first members that answered in the last round, this node included. */
+  /** The names of the founding members that replied in the last round, including this node. */
   present: readonly string[];
   joining = false;
-  /** Why there is no connection to a first member that is there; of the last round, and of the one before. */
+  /**
+   * The reason why the connection to a reachable founder was refused as unsafe, for the last round and the one before
+   * it.
+   */
   private unsafe: readonly (string | undefined)[] = [];
   private stopped = false;
 
@@ -54,7 +57,7 @@ export class Founding {
     this.stopped = true;
   }
 
-  /** What others answer, or that they do not, is an obstacle, told, and tried again. Rejects only for a defect. */
+  /** Runs one round. A refusal or a missing reply is reported as an obstacle and retried. Rejects only on a bug. */
   private async round(): Promise<void> {
     let outcome: Enrollment | string | undefined;
     try {
@@ -101,7 +104,7 @@ export class Founding {
     return answers.filter((answer): answer is PeerAnswer => answer !== undefined && 'speaker' in answer);
   }
 
-  /** The place, if there is one, or the obstacle, if there is one. */
+  /** Returns the enrollment or the obstacle, or undefined if there is neither. */
   private async decideAndAsk(answers: readonly PeerAnswer[]): Promise<Enrollment | string | undefined> {
     if (this.stopped) return undefined;
     const self = this.deps.speaker();
@@ -126,7 +129,7 @@ export class Founding {
     }
   }
 
-  /** Follows the nodes' word about who leads, at most once around. */
+  /** Follows redirects to the leader, asking each address at most once. */
   private async join(via: readonly string[]): Promise<Enrollment | string> {
     const toAsk = [...via];
     const asked = new Set<string>();

@@ -1,15 +1,18 @@
 /**
- * Where nodes ask for a place while this node leads. What makes that more than a call of the membership: a request may be under way
- * for long, and its sender may have died and been started again meanwhile. If the late request of the earlier life were admitted
- * after that of the later one, the place of the living node would be taken back, of which it would never hear.
+ * Handles join requests while this node is leader. A plain call to the membership is not enough: a request may be in
+ * flight for a long time, and its sender may have crashed and restarted meanwhile. If the delayed request of the
+ * earlier incarnation were admitted after that of the later one, the running node would lose its membership without
+ * ever being told.
  *
- * So the leader asks back, at the address that the request names, whether the process that asked is there and has no place yet. It
- * deals with one request of a node id at a time, and admits only in the term in which it asked. Then the log has the places of a
- * node id in the order of its lives: say that a later life were admitted first. In the same term, the leader had its request in hand
- * before it asked back for the earlier one; in an older term, its admission was in the log of whoever leads now, who asked back
- * after that was applied. Either way the earlier life was over when it was asked for, and could not answer. The same life may be
- * dealt with by two leaders, when the answer of the first does not arrive: the log says which incarnation has been given a place, so the
- * second gives it the same one.
+ * The leader therefore calls back the address in the request, to verify that the requesting process is there and not
+ * yet enrolled. It handles one request per node id at a time, and admits only in the term in which it called back. The
+ * log then holds the admissions of a node id in incarnation order. For a proof, suppose that a later incarnation were
+ * admitted first. If that was in the same term, the leader was handling its request before it called back the earlier
+ * one. If it was in an older term, the admission was in the current leader's log, and that leader called back after
+ * applying it. Either way the earlier incarnation had exited before the callback and could not reply.
+ *
+ * Two leaders may handle the same incarnation if the first one's reply is lost. The log records which incarnation was
+ * admitted, so the second leader returns the same enrollment.
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
@@ -20,7 +23,7 @@ import type { Membership } from './membership.js';
 
 const HELLO_TIMEOUT_MS = 1_000;
 
-/** Of the leader that this node is. */
+/** The state of this node's current leadership. */
 export interface Leading {
   readonly term: number;
   readonly membership: Pick<Membership, 'admit'>;
@@ -28,7 +31,7 @@ export interface Leading {
 
 export interface JoinRequestsDeps {
   readonly transport: Pick<PeerTransport, 'hello'>;
-  /** Throws NO_LEADER unless this node leads and has applied an entry of its term. */
+  /** Throws NO_LEADER unless this node is leader and has applied an entry of its term. */
   readonly leading: () => Leading;
 }
 
@@ -47,11 +50,12 @@ export class JoinRequests {
   }
 
   /**
-   * Rejects with UNREACHABLE when nobody answers at the address that the speaker gives as its own, with NODE_ID_IN_USE when it is
-   * another process that answers, or one that has its place already, with OVERLOADED while a request of another process of that
-   * name is dealt with, with NO_LEADER when leadership moves on meanwhile, and as Membership.admit does.
-   *
-   * @param replaces as PeerHandler.onJoinRequest has it
+   * Handles a join request. Rejects like Membership.admit, and with:
+   * - UNREACHABLE if nothing replies at the address that the requester gave;
+   * - NODE_ID_IN_USE if another process replies, or one that is already enrolled;
+   * - OVERLOADED while a request from another process of the same name is in progress;
+   * - NO_LEADER if leadership changes meanwhile.
+   * @param replaces See PeerHandler.onJoinRequest.
    */
   async ask(asking: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     const { nodeId, incarnation } = asking;

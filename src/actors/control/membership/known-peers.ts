@@ -1,11 +1,12 @@
 /**
- * Who answers at the addresses that this node was started with. Asked where what the log says does not help:
+ * Tracks which processes reply at the addresses that this node was started with. It is used where the log does not
+ * help:
  *
- * - A founder that does not know the id of its cluster yet cannot tell by an id who is a stranger, and its address may have belonged to a
- *   node of another cluster, whose leader still calls there with messages for the same raft id. So it listens to members of a cluster
- *   only if the very process that speaks is one that it has found by itself.
- * - When many machines come back under new addresses, the log names the old ones. Whoever is asked gets to know the new address of
- *   this node by it, and answers with its own.
+ * - A founder that does not know its cluster id yet cannot recognize foreign nodes by that id. Its address may have
+ *   belonged to a node of another cluster, whose leader still sends messages there for the same raft id. It therefore
+ *   accepts messages from a cluster member only if it has discovered that very process itself.
+ * - When many machines restart with new addresses, the log still has the old ones. Each node that is probed learns this
+ *   node's new address from the probe, and replies with its own.
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { Founder, NodeIdentity } from '../../../cluster/membership/node-identity.js';
@@ -18,7 +19,7 @@ export interface KnownPeersDeps {
   readonly founders: readonly Founder[];
   readonly transport: Pick<PeerTransport, 'hello'>;
   onFound(speaker: NodeIdentity): void;
-  /** A defect. */
+  /** Called on an internal error. */
   onFailure(error: unknown): void;
 }
 
@@ -32,14 +33,17 @@ export class KnownPeers {
     this.deps = deps;
   }
 
-  /** If not, the others are looked for, and the speaker, who will come again, may be known then. */
+  /**
+   * Returns whether this process has been discovered. If not, it starts a search, so that the sender may be known when
+   * it retries.
+   */
   includes({ nodeId, incarnation }: NodeIdentity): boolean {
     if (this.found.get(nodeId) === incarnation) return true;
     this.search();
     return false;
   }
 
-  /** Asks everywhere, unless that is under way. */
+  /** Probes all other founders' addresses, unless a search is in progress. */
   search(): void {
     if (this.isSearching) return;
     this.isSearching = true;

@@ -1,4 +1,7 @@
-/** The list of nodes as this node has applied it, fed from committed entries and snapshots. See cluster/membership/members.ts. */
+/**
+ * The member list as applied on this node, built from committed entries and snapshots. See
+ * cluster/membership/members.ts.
+ */
 import { ENTRY_KIND } from '../../../base/entry-kind.js';
 import type { ClusterId } from '../../../base/ids.js';
 import { decodeAddedMembers, decodeMemberCommand } from '../../../cluster/membership/member-codec.js';
@@ -31,7 +34,7 @@ export class MemberTable {
     return this.members.expected;
   }
 
-  /** Raft ids of the nodes that founded the cluster: who voted before the first entry. */
+  /** The raft ids of the cluster's founders, which were the voters before the first entry. */
   get founders(): readonly number[] {
     return this.members.founders;
   }
@@ -44,7 +47,7 @@ export class MemberTable {
     return this.members.keyEvents;
   }
 
-  /** Of the cluster; see cluster/cluster-version.ts. */
+  /** The cluster version; see cluster/cluster-version.ts. */
   get version(): number {
     return this.members.version;
   }
@@ -57,7 +60,7 @@ export class MemberTable {
     return memberByRaftId(this.members, raftId);
   }
 
-  /** Whether this raft id was given out and taken back, as far as this node has read the log. */
+  /** Returns whether this raft id was assigned and later removed, according to the locally applied log. */
   wasRemoved(raftId: number): boolean {
     return raftId !== 0 && raftId < this.members.nextRaftId && this.byRaftId(raftId) === undefined;
   }
@@ -66,26 +69,32 @@ export class MemberTable {
     return memberByNodeId(this.members, nodeId);
   }
 
-  /** Whether `entry` was for this table. Throws MalformedBytes for a committed entry that cannot be read. */
+  /**
+   * Applies `entry` if it belongs to this table, and returns whether it does.
+   * @throws MalformedBytes if a committed entry cannot be decoded.
+   */
   onEntry(entry: Entry): boolean {
     if (entry.type !== 'normal' || entry.data[0] !== ENTRY_KIND.members) return false;
     this.members = applyMemberCommand(this.members, decodeMemberCommand(entry.data));
     return true;
   }
 
-  /** Leaving a joint configuration changes nobody. */
+  /** Applies a configuration change to the member list. Leaving a joint configuration changes no member. */
   onMembershipChange(change: ConfChangeV2): void {
     const removed = change.changes.filter(({ type }) => type === 'remove').map(({ id }) => id);
     this.members = applyMembershipChange(this.members, decodeAddedMembers(change.context), removed);
   }
 
-  /** Takes the state of a snapshot; of none at all, the state before the first entry. Throws MalformedBytes. */
+  /**
+   * Restores the state from a snapshot, or resets it to the initial state if there is none.
+   * @throws MalformedBytes
+   */
   restore(snapshot: Snapshot | 'unavailable'): void {
     const none = snapshot === 'unavailable' || snapshot.metadata.index === 0;
     this.members = none ? NO_MEMBERS : decodeDescription(snapshot.data).members;
   }
 
-  /** The list as it is now; it does not change afterwards. */
+  /** Returns the current member list, as an immutable value. */
   snapshot(): Members {
     return this.members;
   }

@@ -1,7 +1,7 @@
 /**
- * Keeps the list of nodes while this node leads: admits nodes that ask for a place, makes voters of learners that have
- * caught up, takes votes from who is away, takes nodes out, and writes down addresses that have changed. What is decided comes from
- * cluster/membership/membership-plan.ts; what is decided takes effect only through the Raft log.
+ * Maintains the member list while this node is leader. It admits joining nodes, promotes learners that have caught up,
+ * demotes voters that are down, removes nodes, and records changed addresses. The decisions come from
+ * cluster/membership/membership-plan.ts and take effect only through the Raft log.
  */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -26,7 +26,7 @@ import type { MemberTable } from './member-table.js';
 import type { JoinAnswer } from '../ports.js';
 import type { RaftStateMachine } from '../../raft-state-machine.js';
 
-/** Ticks between looks for a change of the voters or an address to write down. */
+/** The ticks between checks for a voter change or an address to record. */
 const TICKS_BETWEEN_LOOKS = 5;
 
 export interface MembershipDeps {
@@ -34,29 +34,32 @@ export interface MembershipDeps {
   readonly members: MemberTable;
   readonly scheduler: Scheduler;
   readonly confState: () => ConfState;
-  /** How long a voter is silent until it loses its vote; 0: for ever. */
+  /** How long a voter may be silent before it is demoted. 0 means never. */
   readonly replaceAfterMs: number;
   readonly tickMs: number;
-  /** Whether everything has been applied here that leaders before this one have committed. */
+  /** Returns whether this node has applied everything that earlier leaders committed. */
   readonly hasTakenOver: () => boolean;
   readonly connected: () => ReadonlyMap<number, string>;
-  /** False when there is nobody to take over. */
+  /** Transfers leadership. Returns false if there is no candidate. */
   readonly handOverLeadership: () => boolean;
-  /** Calls `remove` when nobody depends on the node any more; at once where nobody does. */
+  /** Calls `remove` once nothing depends on the node, which may be immediately. */
   readonly whenDrained: (nodeId: NodeId, remove: () => Promise<void>) => Promise<void>;
 }
 
 export class Membership {
   private readonly deps: MembershipDeps;
   private readonly waiters: AppliedWaiters;
-  /** What peers (and this node) last said about themselves, by raft id. */
+  /** The identity that each peer (and this node) last reported, by raft id. */
   private readonly peerIdentities = new Map<number, NodeIdentity>();
   private ticks = 0;
-  /** By raft id, in how many ticks in a row this leader has not heard of it. A pause of this node is no tick. */
+  /**
+   * The number of consecutive ticks in which this leader has not heard from each node, by raft id. A pause of this node
+   * does not count as ticks.
+   */
   private readonly silentTicks = new Map<number, number>();
-  /** To which this leader has asked the cluster to rise. */
+  /** The cluster version that this leader has proposed to raise the cluster to. */
   private askedVersion = 0;
-  /** Nodes that are being given a place. */
+  /** The number of node admissions in progress. */
   private admissions = 0;
 
   constructor(deps: MembershipDeps) {
@@ -65,9 +68,11 @@ export class Membership {
   }
 
   /**
-   * A peer has introduced itself. Kept on every node, since any may lead later. Throws NODE_ID_IN_USE for a copy of a node that is up: two
-   * processes with one log would have two votes. It is up while this node is connected with it where it was; the log, or somebody else, may
-   * have told already where it has moved to.
+   * Records the identity that a peer has presented. Every node keeps these, since any may become leader.
+   *
+   * Throws NODE_ID_IN_USE for a copy of a running node, because two processes with the same log would have two votes.
+   * The original counts as running while this node is connected to it at its previous address, even if the log or
+   * another node has already announced the new address.
    */
   onPeerIdentity(speaker: NodeIdentity): void {
     if (speaker.raftId === 0) return;
@@ -108,7 +113,7 @@ export class Membership {
     }
   }
 
-  /** What the cluster could rise to, as far as this node has heard of the others. */
+  /** The version that the cluster could be raised to, based on what this node has heard from the others. */
   get versionPlan(): VersionPlan {
     return planClusterVersion(this.deps.members.snapshot(), (raftId) => this.peerIdentities.get(raftId)?.newestVersion);
   }
@@ -120,7 +125,10 @@ export class Membership {
     });
   }
 
-  /** Only on a list of nodes that is complete: one that is missing from it might run a release that does not know the version. */
+  /**
+   * Raises the version only if the member list is complete, because a node that is missing from it might run a release
+   * that does not support the version.
+   */
   private maybeRaiseVersion(): void {
     // Behind a founding that is not committed it would have others take that for the one that counts (cluster-identity.ts).
     if (this.deps.members.clusterId === undefined) return;
@@ -129,7 +137,7 @@ export class Membership {
     if (this.proposeCommand({ type: 'raise-version', version })) this.askedVersion = version;
   }
 
-  /** Something was applied. */
+  /** Called after entries have been applied. */
   onApplied(): void {
     this.waiters.onApplied();
   }
@@ -145,9 +153,9 @@ export class Membership {
   }
 
   /**
-   * A process that asks again gets the place that it has been given, by this leader or an earlier one: the log tells whose it is.
-   *
-   * @param replaces as PeerHandler.onJoinRequest has it
+   * Admits a node. A process that retries gets the enrollment that this or an earlier leader gave it, since the log
+   * records the incarnation.
+   * @param replaces See PeerHandler.onJoinRequest.
    */
   async admit(speaker: NodeIdentity, replaces: boolean): Promise<JoinAnswer> {
     if (speaker.newestVersion < this.askedVersion) {
@@ -228,8 +236,8 @@ export class Membership {
   }
 
   /**
-   * A leader does not take itself out: in a small group the others might lack the commit of its removal and still need its
-   * vote. Always throws, unless it votes alone and planRemoval has the say.
+   * A leader does not remove itself, because in a small group the others might miss the commit of its removal and still
+   * need its vote. Always throws, unless the leader is the only voter, in which case planRemoval decides.
    */
   private handOverBeforeRemoval(nodeId: string): void {
     if (this.deps.confState().voters.length === 1) return;
@@ -259,7 +267,7 @@ export class Membership {
     return this.waiters.until(() => members.expected.includes(nodeId));
   }
 
-  /** Resolves when it is in force here. */
+  /** Sets which keyspace events are published. Resolves when this node has applied the change. */
   async setKeyEvents(letters: string): Promise<void> {
     const { members } = this.deps;
     const before = members.snapshot();
@@ -267,7 +275,7 @@ export class Membership {
     return this.waiters.until(() => members.snapshot() !== before && members.keyEvents === letters);
   }
 
-  /** Resolves when it is in force here. */
+  /** Sets the persistence mode. Resolves when this node has applied the change. */
   async setPersist(persist: Persist): Promise<void> {
     const { members } = this.deps;
     const before = members.snapshot();
@@ -285,7 +293,7 @@ export class Membership {
     return { voters, learners, joint: votersOutgoing.length > 0, commit: status.hardState.commit, progress };
   }
 
-  /** Members as they describe themselves, where the list has other addresses of them. */
+  /** Returns the members whose self-reported addresses differ from the member list, with the reported addresses. */
   private staleAddresses(): readonly Member[] {
     const stale: Member[] = [];
     for (const member of this.deps.members.list) {
@@ -322,7 +330,10 @@ function notProposed(): DcacheError {
   return new DcacheError('NO_LEADER', 'leadership is changing; try again');
 }
 
-/** Two machines with the same name, one of which is only away, would take turns in throwing each other out. */
+/**
+ * Builds the error for a known node name that joins from another address. Without this refusal, two machines with the
+ * same name, one only temporarily down, would keep replacing each other.
+ */
 function isElsewhere({ nodeId, controlAddress }: Member, from: string): DcacheError {
   return new DcacheError(
     'NODE_ID_IN_USE',

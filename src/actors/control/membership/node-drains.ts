@@ -1,11 +1,13 @@
 /**
- * Takes a node that is up out of all its groups before it is taken out of the cluster for good, while this node leads. The planner treats
- * it as one that is about to stop (cluster/placement/planned-hand-over.ts): it leaves the groups in which it is a backup, hands over what it
- * leads, a group at a time, and serves until then; so clients get no failure and no unknown outcome of it.
- * Where others have room for its places, these move first (cluster/placement/move-plan.ts), and no group has a member less at any moment.
+ * Drains a running node from all its groups before it is permanently removed from the cluster. This runs on the leader.
+ * The planner treats the node as one that is shutting down (cluster/placement/planned-hand-over.ts): it leaves the
+ * groups in which it is a replica, hands over its primary roles one group at a time, and serves until then. Clients
+ * therefore see no failures and no unknown outcomes. If other nodes have capacity for its shard positions, these move
+ * first (cluster/placement/move-plan.ts), and no group is ever short of a member.
  *
- * A node that is not up has nothing to hand over. Who could not be done without is refused. Nothing of this is in the log: if another
- * node comes to lead, the caller is told, and the node joins its groups again unless somebody asks once more.
+ * A node that is down has nothing to hand over. The removal of an indispensable node is refused. Drains are not logged:
+ * if leadership changes, the caller gets an error, and the node rejoins its groups unless the removal is requested
+ * again.
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { NodeId } from '../../../base/ids.js';
@@ -15,14 +17,17 @@ import type { NodeObserver } from '../../../cluster/map/node-observer.js';
 import { isLeaveRefused } from '../../../cluster/placement/planned-hand-over.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 
-/** Longer than a new leader's quiet time and a hand-over of each group. */
+/** The drain timeout. It exceeds a new leader's quiet period plus a handover of each group. */
 const PATIENCE_MS = 10_000;
-/** For so long nothing need move before the node leaves its places as they are: somebody else is missing, or learns, for longer. */
+/**
+ * If no shard position moves for this long, the node leaves its groups without moving them, because another node is
+ * down or resyncing for longer.
+ */
 const STANDSTILL_MS = 3_000;
 
 interface Emptying {
   readonly places: number;
-  /** Since when nothing has moved. */
+  /** The time since which no shard position has moved. */
   readonly sinceMs: number;
 }
 
@@ -30,13 +35,13 @@ export interface NodeDrainsDeps {
   readonly monitor: NodeObserver;
   readonly scheduler: Scheduler;
   readonly map: () => ClusterMap;
-  /** What is planned may have changed. */
+  /** Called when a request may have changed the plan. */
   readonly onAsked: () => void;
 }
 
 interface Waiting {
   readonly nodeId: NodeId;
-  /** Its places move to others first. */
+  /** Set while the node's shard positions are first being moved to other nodes. */
   emptying: Emptying | undefined;
   untilMs: number;
   readonly resolve: () => void;
@@ -45,7 +50,7 @@ interface Waiting {
 
 export class NodeDrains {
   private readonly deps: NodeDrainsDeps;
-  /** Removals that have not settled, by node. */
+  /** The pending removals, by node. */
   private readonly inProgress = new Map<NodeId, Promise<void>>();
   private waiting: readonly Waiting[] = [];
 
@@ -54,9 +59,12 @@ export class NodeDrains {
   }
 
   /**
-   * Calls `remove` when the node has no part in any group, or is not up. It is kept out until that has settled. Rejects with
-   * NOT_ENOUGH_NODES when a group would be left with fewer than k, DEADLINE_EXCEEDED when the node is still in one after ten seconds,
-   * NO_LEADER when this node leads no more; the node stays a member then. Who asks for a removal that is under way waits for that one.
+   * Calls `remove` once the node is in no group, or is down, and keeps the node out of the groups until that call
+   * settles. A request for a removal in progress waits for that removal.
+   *
+   * Rejects with NOT_ENOUGH_NODES if a group would be left with fewer than k members, with DEADLINE_EXCEEDED if the
+   * node is still in a group after ten seconds, and with NO_LEADER if this node loses leadership. The node then remains
+   * a member.
    */
   drain(nodeId: NodeId, remove: () => Promise<void>): Promise<void> {
     const before = this.inProgress.get(nodeId);
@@ -66,7 +74,7 @@ export class NodeDrains {
     return removal;
   }
 
-  /** The map has changed, or time has passed. */
+  /** Re-evaluates the pending drains after the map has changed or time has passed. */
   look(): void {
     const waiting = this.waiting;
     this.waiting = waiting.filter((one) => !this.settle(one));
@@ -114,7 +122,10 @@ export class NodeDrains {
     });
   }
 
-  /** Whether its places still move to others. When they do no more, it leaves those that it has. */
+  /**
+   * Returns whether the node's shard positions are still moving to other nodes. Once they stop, the node gives up the
+   * remaining ones.
+   */
   private isEmptying(waiting: Waiting): boolean {
     const { monitor, scheduler, map } = this.deps;
     const { nodeId, emptying } = waiting;
@@ -135,7 +146,7 @@ export class NodeDrains {
     return false;
   }
 
-  /** @returns whether it has come to an end. */
+  /** @returns whether the drain has finished. */
   private settle(waiting: Waiting): boolean {
     if (this.isEmptying(waiting)) return false;
     const { nodeId, untilMs, resolve, reject } = waiting;

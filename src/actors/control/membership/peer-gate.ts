@@ -1,12 +1,14 @@
 /**
- * Whom this node listens to. Beside what two speakers can tell of each other (cluster/membership/node-identity.ts) it knows who was removed
- * from the cluster, and who has taken part in founding it.
+ * Decides which peers this node accepts. Besides comparing the two identities (cluster/membership/node-identity.ts), it
+ * knows which nodes were removed from the cluster and which took part in founding it.
  *
- * A founder that does not know its cluster yet listens to members of a cluster only if it has found them itself (known-peers.ts).
+ * A founder that does not know its cluster yet accepts members of a cluster only if it has discovered them itself
+ * (known-peers.ts).
  *
- * Who has taken part in founding closes the moment before there is a cluster id: a founder that votes and then loses its disk would find nobody
- * who belongs to a cluster, found again under the same raft id, and vote a second time in the same term. Those who have heard of
- * it in this life turn it away until the cluster is founded, and then it joins under a new raft id.
+ * Tracking the founders closes a window before the cluster id exists. A founder that votes and then loses its disk
+ * would find no node that belongs to a cluster, start founding again under the same raft id, and vote twice in one
+ * term. Nodes that have heard from it since they started refuse it until the cluster is founded. It then joins under a
+ * new raft id.
  */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -23,7 +25,7 @@ import type { PeerAddress } from '../ports.js';
 export class PeerGate {
   private readonly members: MemberTable;
   private readonly knownPeers: Pick<KnownPeers, 'includes'>;
-  /** Node ids that have spoken as founders. */
+  /** The ids of the nodes that have identified themselves as founders. */
   private readonly founding = new Set<string>();
 
   constructor(members: MemberTable, knownPeers: Pick<KnownPeers, 'includes'>) {
@@ -31,7 +33,7 @@ export class PeerGate {
     this.knownPeers = knownPeers;
   }
 
-  /** Throws the DcacheError that `other` is to be told when it is not listened to. */
+  /** Throws the DcacheError to return to `other` if it is refused. */
   admit(self: NodeIdentity, other: NodeIdentity): void {
     const refusal = refusePeer(self, other);
     if (refusal !== undefined) throw new DcacheError(refusal.code, refusal.message);
@@ -67,10 +69,10 @@ export class PeerGate {
 }
 
 /**
- * Whom this node has to reach, and where: the members, before the first entry is applied the founders (everybody has the raft
- * id of its place then), and members that have introduced themselves but joined after what this node has applied. Such a
- * one may lead, and must be answered before this node can catch up. Where a member says that it is counts more than where the log
- * has it, which it may have left.
+ * The address book of the peers that this node must reach. It holds the members; the founders, until the first entry is
+ * applied (their raft ids are then their ranks in the founder list); and members that have introduced themselves but
+ * joined after this node's applied index. Such a member may be the leader, and this node must reply to it in order to
+ * catch up. The address that a member reports takes precedence over the one in the log, which may be stale.
  */
 export class PeerBook {
   private readonly founders: readonly PeerAddress[];
@@ -82,7 +84,7 @@ export class PeerBook {
     this.founders = sortedFounders(founders).map((founder, place) => ({ raftId: place + 1, ...founder }));
   }
 
-  /** A peer of this cluster has introduced itself. True when `peersOf` has changed by that. */
+  /** Records the identity presented by a peer of this cluster. Returns true if that changed the result of `peersOf`. */
   onPeerIdentity({ raftId, clusterId, nodeId, controlAddress }: NodeIdentity): boolean {
     if (raftId === 0 || clusterId === '') return false;
     const listed = this.members.byRaftId(raftId);
@@ -95,7 +97,7 @@ export class PeerBook {
     return true;
   }
 
-  /** Whether this node was started with other addresses than those where it looks for the others. */
+  /** Whether this node was started with founder addresses that are not in the address book. */
   get hasOtherAddresses(): boolean {
     const known = new Set(this.peersOf(0).map(({ controlAddress }) => controlAddress));
     return this.founders.some(({ controlAddress }) => !known.has(controlAddress));

@@ -1,4 +1,4 @@
-/** Callers of a leader who wait until what they asked for has been applied from the log. */
+/** Tracks the leader's callers that wait for their change to be applied from the log. */
 import { DcacheError } from '../../../base/errors.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 
@@ -21,8 +21,8 @@ export class AppliedWaiters {
   }
 
   /**
-   * Resolves when `isDone` holds after something was applied. Rejects with DEADLINE_EXCEEDED when it has not for ten seconds, and
-   * with OUTCOME_UNKNOWN when this node leads no more.
+   * Resolves when `isDone` holds after entries have been applied. Rejects with DEADLINE_EXCEEDED after ten seconds, and
+   * with OUTCOME_UNKNOWN if this node loses leadership.
    */
   until(isDone: () => boolean): Promise<void> {
     if (isDone()) return Promise.resolve();
@@ -40,7 +40,7 @@ export class AppliedWaiters {
     });
   }
 
-  /** Something was applied. */
+  /** Called after entries have been applied. */
   onApplied(): void {
     for (const waiter of this.waiters) {
       if (waiter.isDone()) this.settle(waiter, waiter.resolve);

@@ -1,20 +1,24 @@
 /**
- * Appends without entries, on their way to peers. After each commit the leader tells every follower so, and each of them writes and
- * answers that, which in a busy cluster doubles its messages. So such an Append waits a little for one with entries, which tells as much.
+ * Delays empty Appends to peers. The leader announces each commit to every follower, and each follower persists and
+ * acknowledges it, which doubles the messages of a busy cluster. An empty Append therefore waits briefly for one with
+ * entries, which carries the same commit index.
  *
- * Raft allows for messages that are late or lost. What else goes to the peer pushes it out first: the answer to a read, which is
- * of no use to a follower that does not know the commit index, and everything that may be about an election.
+ * Raft tolerates late and lost messages. Any other message to the peer flushes the held Append first: a read reply is
+ * useless to a follower that does not know the commit index, and other messages may concern an election.
  */
 import type { AppendMessage, PeerMessage } from '../../../raft/messages.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 
-/** At one in flight the next entry comes about a flush of the disk and two network hops later. */
+/**
+ * How long an empty Append is held. With one request in flight, the next entry follows after about one disk flush and
+ * two network hops.
+ */
 const HOLD_MS = 5;
 
 export class CommitNotices {
   private readonly scheduler: Scheduler;
   private readonly send: (messages: readonly PeerMessage[]) => void;
-  /** The newest for each peer. */
+  /** The newest deferred message for each peer. */
   private readonly held = new Map<number, AppendMessage>();
   private cancelTimer: (() => void) | undefined;
 
@@ -23,7 +27,7 @@ export class CommitNotices {
     this.send = send;
   }
 
-  /** What is to be sent now, when `messages` are to be sent. */
+  /** Takes outgoing messages and returns those to send now. */
   take(messages: readonly PeerMessage[]): readonly PeerMessage[] {
     const now: PeerMessage[] = [];
     for (const message of messages) {
@@ -41,7 +45,7 @@ export class CommitNotices {
     return now;
   }
 
-  /** Lets go of everything. */
+  /** Discards all held messages. */
   stop(): void {
     this.cancelTimer?.();
     this.cancelTimer = undefined;

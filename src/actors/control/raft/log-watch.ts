@@ -1,8 +1,11 @@
-/** Lets any thread notice that a write to the Raft log is overdue. The thread that writes may be blocked, so it publishes what it does. */
+/**
+ * Lets any thread detect that a write to the Raft log is overdue. The writing thread may be blocked, so it publishes
+ * its activity in shared memory.
+ */
 import { FlushWatchdog } from '../../runtime/flush-watchdog.js';
 import { newPublishedNumbers, NumbersReader, NumbersWriter } from '../../runtime/published-numbers.js';
 
-/** The size of the write that is under way; 0 while there is none. */
+/** The size of the write in progress, or 0 if there is none. */
 const NAMES = ['bytes'] as const;
 
 export function newLogActivityMemory(): SharedArrayBuffer {
@@ -29,7 +32,7 @@ export class LogWatch {
     this.onChange = onChange;
   }
 
-  /** Has to be called several times within the limit. Returns whether a write is overdue. */
+  /** Returns whether a write is overdue. It must be called several times within the limit. */
   check(nowMs: number): boolean {
     // The reader returns the same object until something new is published.
     const write = this.reader.read();

@@ -1,30 +1,31 @@
 /**
- * Raft's clock. Ticks on which nothing can become due pass together, since to wake up is most of what an idle node costs: at the latest with
- * the one that is due, and before a message of a peer is handled, so that each counts from when it came.
+ * Drives Raft's ticks. Wake-ups are most of an idle node's cost, so ticks on which nothing can become due are delivered
+ * in a batch: at the latest with the tick that is due, and before a peer's message is handled, so that each message
+ * counts from its arrival.
  *
- * Invariant: no more ticks pass than there was time for. While this thread did not run, messages may have come that it has not seen: before it
- * stands for election, they get a turn.
+ * Invariant: no more ticks are delivered than the elapsed time allows. Messages may have arrived while this thread was
+ * not running, so they get an event-loop iteration before the node campaigns.
  */
 import type { Scheduler } from '../../runtime/scheduler.js';
 
-/** Whoever looks at the state of the cluster sees it this old at most. */
+/** The longest time between wake-ups, which bounds how stale the visible cluster state can be. */
 const LONGEST_MS = 200;
-/** Timers may fire that much too early by the clock of `nowMs`. */
+/** Timers may fire this much too early by the `nowMs` clock. */
 const EARLY_MS = 1;
 
 export interface RaftClockDeps {
   readonly scheduler: Scheduler;
   readonly tickMs: number;
   readonly isLeader: () => boolean;
-  /** The tick on which Raft has something to do, counted from the next one on; at least 1. */
+  /** Returns the number of ticks until Raft has work to do, at least 1. */
   readonly ticksUntilDue: () => number;
-  /** @param isAwake this thread was woken for it: otherwise a message follows */
+  /** @param isAwake True if the thread was woken for these ticks, false if a message is about to be handled. */
   onTicks(count: number, isAwake: boolean): void;
 }
 
 export class RaftClock {
   private readonly deps: RaftClockDeps;
-  /** Ticks have passed until then. */
+  /** The time up to which ticks have been delivered. */
   private lastMs = 0;
   private dueMs = Infinity;
   private cancel: () => void = () => undefined;
@@ -44,12 +45,12 @@ export class RaftClock {
     this.cancel();
   }
 
-  /** A message is about to be handled. What is due stays for the timer. */
+  /** Delivers the elapsed ticks before a message is handled. A tick that is due is left to the timer. */
   onMessages(): void {
     if (!this.stopped) this.pass(false);
   }
 
-  /** This node has another role: something may be due earlier. */
+  /** Reschedules the timer after a role change, since work may now be due earlier. */
   onRole(): void {
     if (this.stopped || this.nextMs >= this.dueMs) return;
     this.cancel();

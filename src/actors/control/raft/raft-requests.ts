@@ -1,4 +1,7 @@
-/** Takes the main thread's proposals and reads to the Raft core. What becomes of the others is told later, by other events. */
+/**
+ * Submits the main thread's proposals and reads to the Raft core. Outcomes that are not known immediately are reported
+ * later by other events.
+ */
 import { assert } from '../../../base/assert.js';
 import type { ControlRequests } from '../control-options.js';
 import type { ControlEvent } from '../events.js';
@@ -6,9 +9,9 @@ import type { RaftStateMachine } from '../../raft-state-machine.js';
 import { encodeReadContext } from './read-context.js';
 
 /**
- * What can be said at once: of each proposal where it stands or why it does not, of reads only why they are refused.
- *
- * @param raft undefined while the node has no place
+ * Returns the immediate results: for each proposal its log position or the reason it was dropped, and for reads only
+ * the refusals.
+ * @param raft Undefined until the node is enrolled.
  */
 export function askRaft(
   { proposals, reads }: ControlRequests,

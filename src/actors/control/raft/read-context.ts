@@ -1,10 +1,11 @@
 /**
- * The name of a read question as Raft carries it: the life of the process that asked, and its ticket. Tickets begin anew with
- * each life, and a late answer to an earlier one may name an index from before what was acknowledged since.
+ * Encodes the context of a Raft read-index request: the incarnation of the requesting process, and its ticket. Tickets
+ * restart with each incarnation, and a late reply to an earlier incarnation may carry an index older than writes
+ * acknowledged since.
  */
 import { copyBytes } from '../../../base/bytes.js';
 
-/** Each read passes here, and memory of its own would cost more than the rest. */
+/** Scratch memory. Every read passes through here, and an allocation would cost more than the rest of the work. */
 const NUMBERS = new Float64Array(2);
 const BYTES = new Uint8Array(NUMBERS.buffer);
 
@@ -14,7 +15,7 @@ export function encodeReadContext(incarnation: number, ticket: number): Uint8Arr
   return copyBytes(BYTES);
 }
 
-/** The ticket, undefined when the question was not asked by this life. */
+/** Returns the ticket, or undefined if this incarnation did not send the request. */
 export function ticketOfReadContext(context: Uint8Array, incarnation: number): number | undefined {
   if (context.length !== 2 * Float64Array.BYTES_PER_ELEMENT) return undefined;
   BYTES.set(context);
@@ -22,26 +23,31 @@ export function ticketOfReadContext(context: Uint8Array, incarnation: number): n
 }
 
 /**
- * The name of a question by which a leader finds out that a quorum still follows it (I4(b)). Longer than that of a client's
- * read, so that neither is ever taken for the other.
+ * Encodes the context of the request by which a leader confirms that a quorum still follows it (I4(b)). It is longer
+ * than a client read's context, so the two cannot be confused.
  */
 export function encodeContactContext(incarnation: number, term: number, sequence: number): Uint8Array {
   return new Uint8Array(Float64Array.of(incarnation, term, sequence).buffer);
 }
 
-/** The sequence, undefined when it is no such question, or one of another life or leadership. */
+/**
+ * Returns the sequence number, or undefined if this is another kind of context or is from another incarnation or term.
+ */
 export function sequenceOfContactContext(context: Uint8Array, incarnation: number, term: number): number | undefined {
   if (context.length !== 3 * Float64Array.BYTES_PER_ELEMENT) return undefined;
   const [asker, askedIn, sequence] = new Float64Array(copyBytes(context).buffer);
   return asker === incarnation && askedIn === term ? sequence : undefined;
 }
 
-/** The name of the question how far a process that has just begun has to catch up. Shorter than the others. */
+/**
+ * Encodes the context of the request by which a newly started process learns how far it must catch up. It is shorter
+ * than the other contexts.
+ */
 export function encodeCatchUpContext(incarnation: number): Uint8Array {
   return new Uint8Array(Float64Array.of(incarnation).buffer);
 }
 
-/** Whether it is that question, asked by this life. */
+/** Returns whether this is the catch-up context of this incarnation. */
 export function isCatchUpContext(context: Uint8Array, incarnation: number): boolean {
   if (context.length !== Float64Array.BYTES_PER_ELEMENT) return false;
   return new Float64Array(copyBytes(context).buffer)[0] === incarnation;

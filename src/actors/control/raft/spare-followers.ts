@@ -1,10 +1,12 @@
 /**
- * Followers that no quorum needs at the moment. A leader that is asked one thing after the other would wake all followers for each, have each flush its
- * disk, and be woken by each answer. So all are sent one entry or question; those who answer first and make a quorum go on getting everything at once, and
- * the others get what comes in the next few milliseconds as one message. Then all are asked again.
+ * Batches messages to followers that the quorum does not currently need. Under sequential requests, a leader would
+ * otherwise wake every follower for each request, make each flush its disk, and be woken by each reply. Instead, all
+ * followers are sent one entry or read-index request. The first to reply that form a quorum keep getting every message
+ * immediately; the others get the next few milliseconds of traffic as one message. Then all are probed again.
  *
- * Invariant: a follower is sent nothing that the core has not said, and all of it within SPELL_MS: Appends that follow one another as one, of heartbeats
- * the newest. Raft allows for messages that are late or lost, so this decides nothing. When a quick follower fails, requests wait for the end of one spell.
+ * Invariant: a follower is sent only what the core has produced, and all of it within SPELL_MS. Consecutive Appends are
+ * merged, and only the newest heartbeat is kept. Raft tolerates late and lost messages, so this does not affect safety.
+ * If a fast follower fails, requests wait for the end of one batching period.
  */
 import { payloadBytes } from '../../../raft/entry-size.js';
 import type { AppendMessage, PeerMessage } from '../../../raft/messages.js';
@@ -12,7 +14,7 @@ import { type Quorum, quorumVote } from '../../../raft/quorum.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 
 export const SPELL_MS = 10;
-/** With so much, a message is worth its cost. */
+/** Held entries of this size are worth a message of their own. */
 const MOST_HELD_BYTES = 64 * 1024;
 
 export interface SpareFollowersDeps {
@@ -29,13 +31,16 @@ interface Held {
 
 export class SpareFollowers {
   private readonly deps: SpareFollowersDeps;
-  /** By raft id, of those that are spared. */
+  /** The messages deferred for each spared follower, by raft id. */
   private readonly held = new Map<number, Held>();
-  /** During a spell. */
+  /** Set while followers are being spared. */
   private cancelTimer: (() => void) | undefined;
-  /** The newest entry and question that were sent. */
+  /** The newest entry and read request that were sent. */
   private readonly sent = { term: 0, index: 0, readCounter: 0 };
-  /** The same when the last spell ended: answers to what is older say nothing of who is quick. */
+  /**
+   * The value of `sent` when the last sparing period ended. Replies to older messages do not show which followers are
+   * fast.
+   */
   private before = { ...this.sent };
   private readonly quick = new Set<number>();
 
@@ -43,7 +48,7 @@ export class SpareFollowers {
     this.deps = deps;
   }
 
-  /** What is to be sent now, when `messages` are to be sent. */
+  /** Takes outgoing messages and returns those to send now. */
   take(messages: readonly PeerMessage[]): readonly PeerMessage[] {
     const now: PeerMessage[] = [];
     for (const message of messages) {
@@ -60,7 +65,7 @@ export class SpareFollowers {
     return now;
   }
 
-  /** The core has taken this message of a peer. */
+  /** Called after the core has processed this message from a peer. */
   onHeard(message: PeerMessage): void {
     if (this.cancelTimer !== undefined || !this.isFresh(message)) return;
     const { quick, deps } = this;
@@ -104,7 +109,7 @@ export class SpareFollowers {
   }
 }
 
-/** False: it cannot wait, or not with what does. */
+/** Adds the message to those held. Returns false if it cannot be delayed, or cannot be merged with them. */
 function hold(held: Held, message: PeerMessage): boolean {
   if (message.type === 'heartbeat') {
     held.heartbeat = message;

@@ -1,11 +1,11 @@
 /**
- * What Raft carries of a snapshot (`Snapshot.data`): the list of nodes, the cluster map, the users and the dictionaries at its index, and the file that
- * holds the rest of the state.
+ * Encodes the description that Raft carries for a snapshot (`Snapshot.data`): the member list, cluster map, users and
+ * dictionaries at its index, and the file that holds the rest of the state.
  *
- *   description := format(1 byte) name bytes checksum members map users dictionaries      (all but numbers with their length before them)
+ *   description := format(1 byte) name bytes checksum members map users dictionaries      (all but the numbers are length-prefixed)
  *
- * Still read: format 3 had no dictionaries, format 2 no users, format 1 no map either. Formats 2 and 3 are written as long as they can say all there
- * is, since earlier releases read them.
+ * Older formats are still read: format 3 has no dictionaries, format 2 also no users, and format 1 also no map. Formats
+ * 2 and 3 are written whenever they can represent the state, because earlier releases can read them.
  */
 import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
@@ -53,7 +53,7 @@ export function encodeDescription(description: SnapshotDescription): Uint8Array<
   return writer.finish();
 }
 
-/** Throws MalformedBytes. */
+/** @throws MalformedBytes */
 export function decodeDescription(data: Uint8Array): SnapshotDescription {
   const reader = new ByteReader(data);
   const format = reader.uint8();

@@ -1,9 +1,9 @@
 /**
- * Snapshots on the control side: says when one is due, names it in the log once its file is durable, forgets the entries that
- * it covers and the files that it replaces (docs/internals/raft.md, I0).
+ * Manages snapshots on the control side. It decides when a snapshot is due, records it in the log once its file is
+ * durable, and discards the entries that it covers and the files that it replaces (docs/internals/raft.md, I0).
  *
- * The state is cut on the main thread, which applies entries a little later than this side sees them; so what the list of
- * nodes, the cluster map, the users and the configuration were at the cut is looked up in a short history.
+ * The snapshot is taken on the main thread, which applies entries slightly after this side sees them. The member list,
+ * cluster map, users and configuration at the snapshot index are therefore looked up in a short history.
  */
 import { assert } from '../../../base/assert.js';
 import { errorFields, type Logger } from '../../../base/log.js';
@@ -20,11 +20,13 @@ import { decodeDescription, encodeDescription } from './snapshot-description.js'
 export interface SnapshotPolicy {
   /** A snapshot is due when the log has grown by this many bytes, or by twice the last snapshot if that is more. */
   readonly minLogBytes: number;
-  /** Entries kept behind a snapshot, so that a follower that is a little late needs no snapshot. */
+  /**
+   * The number of entries retained before a snapshot, so that a slightly lagging follower does not need the snapshot.
+   */
   readonly keptEntries: number;
 }
 
-/** What holds from entry `index` on. */
+/** The cluster state in effect from entry `index` on. */
 export interface Configuration {
   readonly index: number;
   readonly confState: ConfState;
@@ -34,7 +36,7 @@ export interface Configuration {
   readonly dictionaries: Dictionaries;
 }
 
-/** A cut whose file is durable. */
+/** A snapshot whose file is durable. */
 export interface WrittenSnapshot {
   readonly index: number;
   readonly term: number;
@@ -46,7 +48,7 @@ export class SnapshotKeeper {
   private readonly files: SnapshotFiles;
   private readonly policy: SnapshotPolicy;
   private readonly logger: Logger;
-  /** Ascending; the first one holds at the last snapshot or before. */
+  /** The configurations in ascending order. The first one took effect at or before the last snapshot. */
   private history: Configuration[] = [];
   private bytesSinceSnapshot = 0;
   private lastSnapshotBytes = 0;
@@ -61,14 +63,19 @@ export class SnapshotKeeper {
     this.logger = parts.logger;
   }
 
-  /** The file of the log's snapshot, undefined when there is none. Throws MalformedBytes. */
+  /**
+   * Returns the file of the log's snapshot, or undefined if there is none.
+   * @throws MalformedBytes
+   */
   currentFile(): SnapshotFile | undefined {
     const snapshot = this.log.snapshot();
     if (snapshot === 'unavailable' || snapshot.metadata.index === 0) return undefined;
     return decodeDescription(snapshot.data).file;
   }
 
-  /** What is in force at its index: at start, after a change, after a received snapshot. */
+  /**
+   * Records the state in effect from its index on. Called at startup, after a change, and after receiving a snapshot.
+   */
   onConfiguration(configuration: Configuration): void {
     this.history.push(configuration);
   }
@@ -87,7 +94,7 @@ export class SnapshotKeeper {
     this.removeOldFiles();
   }
 
-  /** True when the data side should cut a snapshot now; it is asked once for each. */
+  /** Returns true if the data side should take a snapshot now. It does so only once per snapshot. */
   onCommitted(entries: readonly Entry[]): boolean {
     for (const entry of entries) this.bytesSinceSnapshot += entryBytes(entry);
     const limit = Math.max(this.policy.minLogBytes, 2 * this.lastSnapshotBytes);
@@ -96,13 +103,13 @@ export class SnapshotKeeper {
     return true;
   }
 
-  /** The cut could not be written; another one is due when the log has grown again. */
+  /** Handles a failed snapshot write. The next snapshot is due when the log has grown again. */
   onNotWritten(): void {
     this.asked = false;
     this.bytesSinceSnapshot = 0;
   }
 
-  /** Names the snapshot in the log. One that came too late, behind a received one, is dropped. */
+  /** Records the snapshot in the log. It is dropped if a received snapshot has superseded it. */
   onWritten({ index, term, file }: WrittenSnapshot): void {
     this.asked = false;
     this.bytesSinceSnapshot = 0;

@@ -1,4 +1,7 @@
-/** Snapshots on their way between nodes: the Raft message goes with the file that it names, and arrives when that is durable. */
+/**
+ * Transfers snapshots between nodes. The Raft message travels with the file that it names, and is delivered once that
+ * file is durable.
+ */
 import { DcacheError } from '../../../base/errors.js';
 import { errorFields, type Logger } from '../../../base/log.js';
 import type { SnapshotMessage } from '../../../raft/messages.js';
@@ -6,12 +9,12 @@ import type { SnapshotFiles } from '../../data/snapshot-files.js';
 import type { PeerTransport, SnapshotReceiver } from '../ports.js';
 import { decodeDescription } from './snapshot-description.js';
 
-/** A snapshot on its way to a follower: done <= total. */
+/** The progress of a snapshot being sent to a follower; `doneBytes` <= `totalBytes`. */
 export interface SnapshotSending {
   readonly raftId: number;
   readonly totalBytes: number;
   readonly doneBytes: number;
-  /** Since it began. */
+  /** The average rate since the transfer began. */
   readonly bytesPerSecond: number;
 }
 
@@ -27,9 +30,9 @@ export interface SnapshotTransferDeps {
   readonly files: SnapshotFiles;
   readonly logger: Logger;
   readonly nowMs: () => number;
-  /** The file that `message` names is durable here. */
+  /** Called when the file that `message` names is durable on this node. */
   onArrived(message: SnapshotMessage): void;
-  /** The peer has taken the snapshot, or has not. */
+  /** Reports whether the peer has accepted the snapshot. */
   onSent(raftId: number, succeeded: boolean): void;
 }
 
@@ -49,7 +52,7 @@ export class SnapshotTransfer {
     });
   }
 
-  /** Never rejects: the outcome is told by `onSent`. */
+  /** Sends a snapshot. Never rejects; the outcome is reported through `onSent`. */
   async send(message: SnapshotMessage): Promise<void> {
     const { transport, files, logger } = this.deps;
     const { index } = message.snapshot.metadata;
@@ -70,7 +73,10 @@ export class SnapshotTransfer {
     this.deps.onSent(message.to, succeeded);
   }
 
-  /** Throws MalformedBytes when the message names no snapshot. Rejects when the file cannot be made. */
+  /**
+   * Starts receiving a snapshot. Rejects if the file cannot be created.
+   * @throws MalformedBytes if the message names no snapshot.
+   */
   async receive(message: SnapshotMessage): Promise<SnapshotReceiver> {
     const { metadata, data } = message.snapshot;
     const { file } = decodeDescription(data);
@@ -94,7 +100,7 @@ export class SnapshotTransfer {
   }
 }
 
-/** A piece counts when the next one is asked for: the transport has room again. */
+/** Counts a piece as sent when the next one is requested, which means that the transport has capacity again. */
 async function* counted(pieces: AsyncIterable<Uint8Array>, inProgress: InProgress): AsyncIterable<Uint8Array> {
   for await (const piece of pieces) {
     const { length } = piece;

@@ -1,11 +1,12 @@
 /**
- * Keeps what a node holds on its disk while it runs, with `--persist always` and `everysec`: an image of each group, and the journal since it was cut
- * (docs/internals/replication.md, I31 and I32). Begins and ends the journal with the setting, cuts images one at a time, the oldest first, and so lets the
- * journal's old files go.
+ * Keeps a running node's data on disk under `--persist always` and `everysec`, as an image of each group plus the
+ * journal since that image was taken (docs/internals/replication.md, I31 and I32). It starts and stops the journal as
+ * the setting changes. It takes images one at a time, oldest first, which allows old journal files to be removed.
  *
- * An image is cut of what is committed, and takes the place of the one before when all members have flushed as far: no disk is ever ahead of the
- * log on another. With a disk that fails, `always` goes on trying, and the node leaves its groups; `everysec` gives its journal up for a while.
- * With a disk that hangs, the node leaves its groups under both settings (I38).
+ * An image contains only committed state, and replaces its predecessor once all members have flushed that far, so no
+ * disk is ever ahead of the log on another. If the disk fails, `always` keeps retrying and the node leaves its groups,
+ * whereas `everysec` gives up its journal for a while. If the disk hangs, the node leaves its groups under both
+ * settings (I38).
  */
 import { DcacheError, reasonOf } from '../../../base/errors.js';
 import type { ClusterId } from '../../../base/ids.js';
@@ -22,21 +23,24 @@ import { type Flushing, Journal } from './journal.js';
 import { KeptGroup, type NextImage } from './kept-group.js';
 import type { DiskRules, ValueDisk } from './value-disk.js';
 
-/** Between two looks while an image waits for something: for primaries that have stopped taking changes, or for other disks. */
+/**
+ * The polling intervals while an image waits for primaries to quiesce (RESTING_MS) or for other nodes' disks
+ * (WAITING_MS).
+ */
 const RESTING_MS = 1;
 const WAITING_MS = 50;
-/** Primaries that have not come to rest by then go on, and are left alone as long. */
+/** Primaries that have not quiesced within this time resume, and are not paused again for the same duration. */
 const LONGEST_REST_MS = 500;
 /** A flush that no acknowledgement waits for may take this many times as long before it is overdue. */
 const UNAWAITED_PATIENCE = 5;
 /** Writes wait for a handover until a flush has taken this many times its limit, and are refused from then on. */
 const REFUSING_PATIENCE = 4;
 
-/** What the shell gives. */
+/** The disk dependencies that the I/O shell provides. */
 export interface DiskDeps {
   readonly disk: ValueDisk;
   readonly rules: DiskRules;
-  /** As it is now. */
+  /** Returns the current persistence setting. */
   persist(): Persist;
 }
 
@@ -45,24 +49,24 @@ export interface CheckpointsDeps extends DiskDeps {
   readonly m: number;
   readonly scheduler: Scheduler;
   readonly logger: Logger;
-  /** Where the node stands; undefined before it knows its cluster. */
+  /** Returns the node's cluster and applied map index, or undefined until it knows its cluster. */
   place(): { readonly clusterId: ClusterId; readonly mapIndex: number } | undefined;
-  /** Whether all nodes know the messages that say what is flushed. */
+  /** Returns whether all nodes support the messages that report flush progress. */
   isTold(): boolean;
-  /** Whether `persist` is today's, and not one of the log's past. */
+  /** Returns whether `persist` is the current setting, and not an old one from log replay. */
   isUpToDate(): boolean;
-  /** Whether the map has decided on the image that the node has begun with, if there was one. */
+  /** Returns whether the map has decided on the image that the node started with, if there was one. */
   isDecided(group: number): boolean;
   heldBytes(): number;
   replica(group: number): Pick<Replica, 'liveHoldings' | 'state' | 'isInSync'> | undefined;
-  /** Something that the group may have waited for has happened. */
+  /** Called when something has happened that the group may be waiting for. */
   onProgress(group: number): void;
-  /** The journal names this life, or the disk has failed or works again. */
+  /** Called when the journal has recorded this incarnation, or the disk has failed or recovered. */
   onNews(): void;
 }
 
 export class Checkpoints {
-  /** Why the disk does not have what it should; undefined while it works. */
+  /** The reason why the disk lacks data that it should have, or undefined while it works. */
   failure: string | undefined;
   private readonly deps: CheckpointsDeps;
   private readonly groups = new Map<number, KeptGroup>();
@@ -70,12 +74,12 @@ export class Checkpoints {
   private journal: Journal | undefined;
   private state: 'new' | 'open' | 'ending' | 'stopped' = 'new';
   private isContinued = false;
-  /** The process stops while the files of its journal are being removed. */
+  /** Whether the process is stopping while its journal files are being removed. */
   private wasEnding = false;
   private nextFile = 1;
   private cuts = 0;
   private isWriting = false;
-  /** Nothing is tried before. */
+  /** No attempt is made before this time. */
   private retryAtMs = -Infinity;
   private cancelLook: (() => void) | undefined;
 
@@ -83,21 +87,24 @@ export class Checkpoints {
     this.deps = deps;
   }
 
-  /** Before `open`: goes on with the journal of earlier lives, carefully until the setting is known. */
+  /**
+   * Continues the journal of earlier incarnations, flushing as with `always` until the setting is known. Call it before
+   * `open`.
+   */
   continueFrom(before: ReadJournal): void {
     this.isContinued = true;
     this.journal = this.newJournal('always', Math.max(...before.files.keys()) + 1, before);
     for (const [group, file] of before.firstFiles) this.of(group).firstFile = file;
   }
 
-  /** The folder is this process's. */
+  /** Starts writing, once this process owns the directory. */
   open(): void {
     this.state = 'open';
     this.journal?.open();
     this.step();
   }
 
-  /** Whether this life may be put in the place of an earlier one: the journal, if there is one, names it. */
+  /** Whether this incarnation may replace an earlier one, which requires that the journal, if any, records it. */
   get isNamed(): boolean {
     return !this.isContinued || this.journal?.flushed !== 0;
   }
@@ -107,7 +114,7 @@ export class Checkpoints {
     return this.isStuck || this.watchdog.state !== 'healthy';
   }
 
-  /** Whether a flush is under way, which `step` has to keep an eye on. */
+  /** Whether a flush is in progress, which `step` must monitor. */
   get isAwaitingDisk(): boolean {
     return this.journal?.outstanding !== undefined;
   }
@@ -133,7 +140,10 @@ export class Checkpoints {
     );
   }
 
-  /** Groups that this node is in sync in and that a power cut would take from it, though the setting says otherwise. */
+  /**
+   * The number of groups in which this node is in sync but whose data it would lose in a power failure, despite the
+   * setting.
+   */
   get unsavedGroups(): number {
     const persist = this.deps.persist();
     if (persist === 'off' || persist === 'stop') return 0;
@@ -152,7 +162,10 @@ export class Checkpoints {
     return [...this.groups.values()].filter(isAdopting).map(({ id }) => id);
   }
 
-  /** Makes a shutdown image that this life resumes from the base of the journal. Returns false if there is no journal. */
+  /**
+   * Makes the shutdown image that this incarnation resumes from the base of the journal. Returns false if there is no
+   * journal.
+   */
   tryAdopt(image: GroupImage): boolean {
     const { journal } = this;
     const place = this.deps.place();
@@ -165,7 +178,7 @@ export class Checkpoints {
     return this.journal?.bytesFrom(0) ?? 0;
   }
 
-  /** For the replica of that group. */
+  /** Returns the disk state for that group's replica, creating it if necessary. */
   of(id: number): KeptGroup {
     let group = this.groups.get(id);
     if (group === undefined) {
@@ -175,14 +188,14 @@ export class Checkpoints {
     return group;
   }
 
-  /** The node has no place there any more. */
+  /** Discards the group's disk state once this node has no shard position in it. */
   close(id: number): void {
     this.groups.get(id)?.onLaidDown();
     this.groups.delete(id);
     this.removeImage(id);
   }
 
-  /** Before groups take their roles. */
+  /** Applies the persistence setting. Call it before groups assume their roles. */
   takeSetting(): void {
     const { deps, journal } = this;
     if (this.state === 'ending' || this.state === 'stopped' || deps.scheduler.nowMs() < this.retryAtMs) return;
@@ -199,7 +212,7 @@ export class Checkpoints {
     }
   }
 
-  /** Now and then, and whenever the map has changed. */
+  /** Advances checkpointing. Call it periodically and after every map change. */
   step(): void {
     this.takeSetting();
     const { journal, deps } = this;
@@ -223,7 +236,7 @@ export class Checkpoints {
     this.cancelLook = deps.scheduler.after(isResting ? RESTING_MS : WAITING_MS, () => this.step());
   }
 
-  /** No image is begun or named any more. */
+  /** Stops starting and finalizing images. */
   stop(): void {
     if (this.state !== 'open') this.journal?.stop();
     this.wasEnding ||= this.state === 'ending';
@@ -232,8 +245,8 @@ export class Checkpoints {
   }
 
   /**
-   * After `stop`, and after the last acknowledgement: closes the journal.
-   * @returns those of the images that it does not speak for, and what says when it is flushed
+   * Closes the journal. Call it after `stop` and after the last acknowledgement.
+   * @returns The images that the journal does not cover, and a promise that resolves when the journal is flushed.
    */
   finish(images: readonly GroupImage[]): { readonly others: readonly GroupImage[]; readonly closed: Promise<void> } {
     for (const group of this.groups.values()) group.dropNext();
@@ -242,7 +255,7 @@ export class Checkpoints {
     return { others, closed: this.journal?.close() ?? Promise.resolve() };
   }
 
-  /** What the disk has is not to be gone on from again. Never rejects. */
+  /** Removes the journal, so that no process resumes from this disk. Never rejects. */
   async disown(): Promise<void> {
     this.stop();
     await this.journal?.end().catch((error: unknown) => this.onFailure(error));

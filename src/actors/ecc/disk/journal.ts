@@ -1,10 +1,12 @@
 /**
- * Writes the journal of a node (replication/journal-codec.ts): all that its partitions take in a turn goes into one frame, and one flush is under way at a
- * time. With `always` that is begun at the end of the turn, with `everysec` a second after the first record. Where many write at once and the machine
- * is behind, the next one waits a little: fewer and larger flushes leave more of the processors to requests.
+ * Writes a node's journal (replication/journal-codec.ts). Everything that its partitions append in one event-loop
+ * iteration goes into one frame, and one flush is in progress at a time. With `always` the flush starts at the end of
+ * the iteration, and with `everysec` one second after the first record. If many clients write concurrently and the
+ * machine is overloaded, the next flush is delayed slightly: fewer, larger flushes leave more CPU time for requests.
  *
- * I31: the journal calls a life whole only while nothing is acknowledged before it is flushed. So acknowledgements begin to wait before that is
- * written, and go on waiting until the opposite is flushed, or the files are gone.
+ * I31: the journal marks an incarnation as whole only while nothing is acknowledged before it is flushed.
+ * Acknowledgements therefore start waiting before that mark is written, and keep waiting until its revocation is
+ * flushed or the files are removed.
  */
 import { ByteWriter } from '../../../base/byte-writer.js';
 import type { Incarnation } from '../../../base/ids.js';
@@ -24,27 +26,33 @@ import type { DiskRules, ValueDisk } from './value-disk.js';
 
 export type Flushing = 'always' | 'everysec';
 
-/** With entries of so many partitions in a flush, it is not one client who waits for each. */
+/**
+ * A flush with entries from this many partitions indicates concurrent clients, rather than one that waits for each
+ * flush.
+ */
 const MANY_LOGS = 3;
-/** Beyond what the disk itself takes. */
+/** A flush counts as late if it exceeds the disk's own latency by this much. */
 const LATE_MS = 0.2;
-/** The least that timers know; longer ones brought no more. */
+/** The pause between flushes. It is the timer resolution, and longer pauses gain nothing. */
 const PAUSE_MS = 1;
-/** With each flush, so that a disk which has become slower is not taken for a busy machine. */
+/**
+ * The factor by which the fastest flush time grows with each flush, so that a disk that has slowed down is not mistaken
+ * for a busy machine.
+ */
 const QUICKEST_AGES_BY = 1.01;
 
 export interface JournalDeps {
   readonly life: Incarnation;
-  /** Of the code. */
+  /** The number of parity shards of the erasure code. */
   readonly m: number;
   readonly disk: ValueDisk;
   readonly rules: DiskRules;
   readonly scheduler: Scheduler;
-  /** Whether all nodes know the messages that say what is flushed. */
+  /** Returns whether all nodes support the messages that report flush progress. */
   isTold(): boolean;
-  /** More is flushed of these groups, or they wait no more. */
+  /** Called when more of these groups' entries are flushed, or when they no longer wait for flushes. */
   onFlushed(groups: ReadonlySet<number>): void;
-  /** It tries again by itself, until it is ended. */
+  /** Reports a disk failure. The journal keeps retrying until it is stopped. */
   onFailure(error: unknown): void;
 }
 
@@ -53,48 +61,51 @@ interface Flush extends OutstandingWrite {
   readonly offset: number;
   readonly frame: Uint8Array;
   readonly logs: readonly JournaledLog[];
-  /** `recorded` when it was begun. */
+  /** The value of `recorded` when the flush began. */
   readonly recorded: number;
-  /** What it says of this life, if anything. */
+  /** Whether the flush marks this incarnation as whole (I31); undefined if it does not change the mark. */
   readonly saysWhole: boolean | undefined;
   readonly beganAtMs: number;
 }
 
 export class Journal {
-  /** Counts records, and how many of them are flushed. */
+  /** The numbers of records appended and flushed. */
   recorded = 0;
   flushed = 0;
-  /** The last flush has failed. */
+  /** Whether the last flush failed. */
   hasFailed = false;
-  /** How it is flushed, as far as the disk says so. */
+  /** The flush mode as recorded on disk. */
   promised: Flushing | undefined;
   private readonly deps: JournalDeps;
   private flushing: Flushing;
-  /** The disk calls this life whole, or is about to. */
+  /** Whether the disk marks this incarnation as whole (I31), or is about to. */
   private maySayWhole: boolean;
   private earlierIncarnations: readonly JournalIncarnation[];
-  /** Maps before it may name lives that are forgotten. */
+  /** Maps before this index may name incarnations that have been forgotten. */
   private mapIndex: number;
   private owesIncarnations = true;
-  /** Lengths by number, ascending; the last one takes the next frame. */
+  /** The file lengths by file number, in ascending order. The next frame goes to the last file. */
   private readonly files: Map<number, number>;
   private newestFile: number;
   private writer = new ByteWriter().skip(FRAME_HEAD_BYTES);
-  /** With entries in `writer`, or more to be said of what is durable. */
+  /** The logs that have entries in `writer` or a newer durable index to record. */
   private touched = new Set<JournaledLog>();
   private inProgress: Flush | undefined;
   private cancelTimer: (() => void) | undefined;
   private isDue = false;
-  /** Between two flushes. */
+  /** Set during the pause between two flushes. */
   private isPaused = false;
-  /** Of the flushes lately: what the disk itself takes. */
+  /** The duration of the fastest recent flush, which estimates the latency of the disk itself. */
   private quickestMs = Infinity;
   private state: 'new' | 'open' | 'over' = 'new';
   private isTrimming = false;
   /** Set while `end` removes a file. */
   private removal: OutstandingWrite | undefined;
 
-  /** @param before what earlier lives have left; else `firstFile` is above all that are there */
+  /**
+   * @param before The journal left by earlier incarnations. Without it, `firstFile` must exceed all existing file
+   *   numbers.
+   */
   constructor(deps: JournalDeps, flushing: Flushing, firstFile: number, before?: ReadJournal) {
     this.deps = deps;
     this.flushing = flushing;
@@ -110,30 +121,30 @@ export class Journal {
     return this.deps.isTold();
   }
 
-  /** Also where the disk is slower than the writes. */
+  /** Whether acknowledgements wait for flushes. This also holds when the disk cannot keep up with the writes. */
   get isWaitedFor(): boolean {
     return this.maySayWhole || this.writer.length > this.deps.rules.mostUnflushedBytes;
   }
 
-  /** In which the next record will lie. */
+  /** The number of the file that will hold the next record. */
   get file(): number {
     return this.newestFile;
   }
 
-  /** The flush or removal that the disk has been asked for and has not answered. */
+  /** The flush or removal that has been submitted to the disk and has not completed. */
   get outstanding(): OutstandingWrite | undefined {
     if (this.state === 'over') return this.removal;
     return this.hasFailed ? undefined : this.inProgress;
   }
 
-  /** Returns the disk space that the files from that one on may take. */
+  /** Returns the disk space that the files from `first` on may occupy. */
   bytesFrom(first: number): number {
     let bytes = 0;
     for (const [file, length] of this.files) if (file >= first) bytes += length + this.deps.rules.preallocatedBytes;
     return bytes;
   }
 
-  /** The folder is this process's. */
+  /** Starts writing, once this process owns the directory. */
   open(): void {
     this.state = 'open';
     this.flush();
@@ -147,7 +158,7 @@ export class Journal {
     this.flushSoon();
   }
 
-  /** The map at that index names none of them any more. */
+  /** Forgets the earlier incarnations, which the map at that index no longer lists. */
   forgetEarlierIncarnations(mapIndex: number): void {
     if (this.earlierIncarnations.length > 0) this.mapIndex = mapIndex;
     this.earlierIncarnations = [];
@@ -166,12 +177,18 @@ export class Journal {
     this.flushSoon();
   }
 
-  /** From now on its entries are written. What it has by now counts as flushed: an image has it, or will have before the journal speaks for it. */
+  /**
+   * Starts journaling the log's entries. Its existing entries count as flushed: an image has them, or will before the
+   * journal covers the group.
+   */
   attach(group: number, position: number, log: PartitionLog): void {
     log.journal = new JournaledLog(this, group, position, log);
   }
 
-  /** Is flushed without waiting for the second to pass. @returns what `flushed` has to reach */
+  /**
+   * Appends a record and flushes it without waiting for the one-second interval.
+   * @returns The value that `flushed` must reach for the record to be on disk.
+   */
   mark(record: JournalRecord): number {
     this.write(record);
     this.flushSoon();
@@ -202,7 +219,10 @@ export class Journal {
     );
   }
 
-  /** Removes all files. The oldest go first: what is left at any moment speaks for fewer groups, and has all of these. May be tried again. */
+  /**
+   * Removes all files, oldest first, so that the remaining files always cover fewer groups but cover those completely.
+   * It may be retried.
+   */
   async end(): Promise<void> {
     this.stop();
     for (const file of this.files.keys()) {
@@ -212,7 +232,7 @@ export class Journal {
     }
   }
 
-  /** The process ends, and has acknowledged the last thing: the journal is whole, whatever the setting. */
+  /** Closes the journal at shutdown, after the last acknowledgement, and marks it whole regardless of the setting. */
   async close(): Promise<void> {
     const { inProgress, state } = this;
     this.stop();
@@ -223,7 +243,7 @@ export class Journal {
     await Promise.all(last.map(({ file, offset, frame }) => this.deps.disk.writeJournal(file, offset, frame)));
   }
 
-  /** Writes nothing more. */
+  /** Stops all writing. */
   stop(): void {
     this.state = 'over';
     this.cancelTimer?.();
@@ -259,7 +279,10 @@ export class Journal {
     if (this.inProgress === undefined) this.flushBehindGroups();
   }
 
-  /** Primaries close their entries when the turn is gathered: these would else need a flush of their own. */
+  /**
+   * Flushes after the primaries have closed their entries at the end of the event-loop iteration. Those entries would
+   * otherwise need a separate flush.
+   */
   private flushBehindGroups(): void {
     const { scheduler } = this.deps;
     scheduler.whenGathered(() => scheduler.whenGathered(this.flushIfDue));
@@ -352,7 +375,7 @@ class JournaledLog implements LogJournal {
   flushedIndex: number;
   private readonly journal: Journal;
   private readonly log: PartitionLog;
-  /** What will be flushed when the flush is over that is under way. */
+  /** The index that will be on disk when the flush in progress completes. */
   private flushingIndex: number;
   private writtenDurable = 0;
 
@@ -378,7 +401,7 @@ class JournaledLog implements LogJournal {
     this.journal.onEntry(this, entry);
   }
 
-  /** @returns the durable index, where the journal does not have it yet; else 0 */
+  /** @returns the durable index if the journal has not recorded it yet, otherwise 0 */
   beginFlush(): number {
     const { lastIndex, durableIndex, journal } = this.log;
     this.flushingIndex = lastIndex;

@@ -6,11 +6,11 @@ import type { ImageCut } from '../../../replication/image-codec.js';
 import type { PartitionLog } from '../../../replication/partition-log.js';
 import type { Journal } from './journal.js';
 
-/** An image between its cut and its name. */
+/** An image that has been taken but not yet renamed into place. */
 export interface NextImage {
   readonly cut: ImageCut;
   readonly file: number;
-  /** What the journal has to have flushed. */
+  /** The record count that the journal must have flushed. */
   readonly recorded: number;
   readonly indexes: readonly { readonly log: PartitionLog; readonly index: number }[];
   state: 'writing' | 'written' | 'naming';
@@ -21,19 +21,24 @@ interface KeptGroupDeps {
   headOf(group: Group): ImageHead | undefined;
 }
 
-/** What the disk has of one group. */
+/** The disk state of one group. */
 export class KeptGroup implements GroupJournal {
   readonly id: number;
-  /** From which the journal speaks for it; undefined: it does not. */
+  /** The first journal file that covers the group, or undefined if the journal does not cover it. */
   firstFile: number | undefined;
-  /** The record that the journal has to have flushed, if the group began empty in it or from a shutdown image. */
+  /**
+   * The record that the journal must have flushed, if the group started in the journal empty or from a shutdown image.
+   */
   begunAt = 0;
-  /** Whose entries are written. */
+  /** The logs whose entries are journaled. */
   logs: PartitionLog[] = [];
   next: NextImage | undefined;
-  /** As of the last map. */
+  /** The image header according to the latest map. */
   head: ImageHead | undefined;
-  /** Another image is to be cut as soon as the replica has all its blocks, for example because this one lacks some. */
+  /**
+   * Whether another image must be taken as soon as the replica has all its blocks, for example because the current
+   * image lacks some.
+   */
   isLacking = false;
   restsSinceMs: number | undefined;
   sparedUntilMs = -Infinity;
@@ -56,7 +61,7 @@ export class KeptGroup implements GroupJournal {
 
   /**
    * I36: makes a shutdown image the base of the journal, so that the disk covers the group without writing it again.
-   * @param mapIndex of a map that has this life in sync
+   * @param mapIndex The index of a map in which this incarnation is in sync.
    */
   adopt(journal: Journal, image: GroupImage, mapIndex: number): void {
     journal.ignoreMapsBefore(mapIndex);
@@ -65,7 +70,10 @@ export class KeptGroup implements GroupJournal {
     this.adopted = new Map(image.partitions.map(({ position, appliedIndex }) => [position, appliedIndex]));
   }
 
-  /** Whether a power cut could still take an adopted image from this life, or leave the image ahead of other journals. */
+  /**
+   * Returns whether a power failure could still cost this incarnation its adopted image, or leave the image ahead of
+   * other journals.
+   */
   isAdopting(durableIndexOf: (position: number) => number): boolean {
     if (this.adopted === undefined) return false;
     const isFlushed = this.begunAt <= (this.deps.journal()?.flushed ?? 0);
@@ -74,7 +82,7 @@ export class KeptGroup implements GroupJournal {
     return false;
   }
 
-  /** Before its replica hears of it. */
+  /** Takes a new map, before the group's replica sees it. */
   onMap(group: Group): void {
     this.head = this.deps.headOf(group);
   }

@@ -1,31 +1,43 @@
-/** The disk of a node in ecc mode as those see it who keep journal and images on it (disk/value-folder.ts, or a simulated one). */
+/**
+ * The disk interface through which an ecc-mode node stores its journal and images. It is implemented by
+ * disk/value-folder.ts and by a simulated disk.
+ */
 import { DEFAULT_ECC_TIMINGS, overdueFlushMs } from '../../../cluster/leases/ecc-timings.js';
 
-/** All of these resolve when it is flushed. What is asked of the journal is done in order, and so is what is asked of one group's image. */
+/**
+ * Every method resolves when its effect is flushed. Journal operations run in order, and so do the operations on one
+ * group's image.
+ */
 export interface ValueDisk {
-  /** @param frame stays as it is. After a failure the same may be asked again. */
+  /**
+   * Writes a frame to the journal. The same write may be retried after a failure.
+   * @param frame Stays unmodified.
+   */
   writeJournal(file: number, offset: number, frame: Uint8Array): Promise<void>;
   removeJournal(file: number): Promise<void>;
-  /** Beside the group's image, which stays. @param pieces each is borrowed for the turn in which it is taken */
+  /**
+   * Writes a new image next to the group's current one, which is kept.
+   * @param pieces Each piece is borrowed for the event-loop iteration in which it is taken.
+   */
   writeImage(group: number, pieces: Iterable<Uint8Array>): Promise<void>;
-  /** What was written last is the group's image from now on. */
+  /** Makes the most recently written image the group's current image. */
   nameImage(group: number): Promise<void>;
   removeImage(group: number): Promise<void>;
 }
 
-/** The simulator has smaller ones. */
+/** Disk timings and sizes. The simulator uses smaller ones. */
 export interface DiskRules {
-  /** That a record of `everysec` waits at most. */
+  /** The longest that a record waits to be flushed with `everysec`. */
   readonly secondMs: number;
-  /** So much is flushed without waiting for that. */
+  /** This many buffered bytes are flushed without waiting for `secondMs`. */
   readonly frameBytes: number;
-  /** With more that waits for the disk, acknowledgements wait as with `always`. */
+  /** With more unflushed bytes than this, acknowledgements wait as with `always`. */
   readonly mostUnflushedBytes: number;
-  /** Then the next file of the journal begins. */
+  /** The size at which a new journal file is started. */
   readonly fileBytes: number;
-  /** Images are cut anew when the journal has more than this, and more than the node holds. */
+  /** New images are taken when the journal exceeds both this size and the size of the node's data. */
   readonly leastJournalBytes: number;
-  /** After a failure of the disk. */
+  /** The retry delay after a disk failure. */
   readonly retryMs: number;
   /** Each file of the journal may be this much longer than its frames. */
   readonly preallocatedBytes: number;

@@ -1,43 +1,47 @@
 /**
- * Lets writes of one partition through while all members have room for what they cost; otherwise they wait while memory is being
- * made free, and are refused when none will be: before anything has changed (docs/internals/storage.md).
+ * Admission control for the writes of one partition. A write passes if all members have enough free memory for its
+ * cost. Otherwise it waits while memory is being reclaimed, and is refused, before it has changed anything, if none
+ * will be (docs/internals/storage.md).
  *
- * A refusal rests on what every member has told since a moment ago, and on nothing older: a write that finds old news asks. A member
- * that has not told anything yet is no reason to say that memory is full: the write waits for it as for an acknowledgement.
+ * A refusal is based only on fresh reports from every member; a write that finds stale reports requests new ones. A
+ * member that has not reported yet does not count as full: the write waits for it as it would for an acknowledgement.
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { KeyWrite } from '../../../store/requests.js';
 import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
 import type { LedPartition } from '../replica.js';
 
-/** News of a member's memory are believed for so long. */
+/** How long a member's memory report counts as fresh. */
 const NEWS_MS = 50;
 /**
- * Where memory was being made free a moment ago, a write waits so long though a member says that it is full: what others clean, after deletes
- * for instance, frees parity there as well.
+ * If memory was recently being reclaimed, a write waits this long even though a member reports that it is full.
+ * Cleaning on other nodes, for example after deletes, also frees parity on that member.
  */
 const SETTLING_MS = 400;
-/** A write waits for memory at most so long, though some may still be coming: others take it. */
+/** The longest that a write waits for memory, even if more is being freed, since other writes take it. */
 const PATIENCE_MS = 3_000;
-/** And longer for a large value, by what a busy cluster makes free: else much would have been evicted for nothing. */
+/**
+ * The rate at which a busy cluster frees memory. It extends the wait of a large value, so that much is not evicted in
+ * vain.
+ */
 const FREED_BYTES_A_MS = 2 * 1024;
-/** Nor longer than this part of the time that it has: whoever sent it is to hear why. */
+/** The largest fraction of its timeout that a write waits, so that the sender still learns the reason. */
 const PATIENCE_SHARE = 0.7;
 const EVER_MS = Number.MIN_SAFE_INTEGER;
 
 export interface AdmissionDeps {
   readonly primary: LedPartition;
-  /** The most that a write may ever cost at this node. */
+  /** Returns the largest cost that this node can ever admit for one write. */
   readonly largestWriteBytes: () => number;
-  /** A write was refused. */
+  /** Called when a write is refused. */
   onRefused(): void;
-  /** Something has to be asked of other members, or made free here. */
+  /** Called when other members must be queried, or memory must be reclaimed locally. */
   onWaiting(): void;
 }
 
 export class Admission {
   private readonly deps: AdmissionDeps;
-  /** When a write last had to wait while no member was full. */
+  /** The last time that a write had to wait while no member was full. */
   private hopefulAtMs = EVER_MS;
   /** The net growth that consumers have caused since other writes were last allowed to grow. A new primary starts from 0. */
   private reserveUsedBytes = 0;
@@ -47,8 +51,8 @@ export class Admission {
   }
 
   /**
-   * Whether the write may be decided now, is refused with the error, or has to wait with the cost that is returned.
-   * @param sinceMs since when it has been waiting, and has `timeoutMs` to be answered.
+   * Returns `now` if the write may execute, an error if it is refused, or its cost if it must wait.
+   * @param sinceMs When the write began to wait. It must be answered within `timeoutMs`.
    */
   admit(
     request: KeyWrite,
@@ -76,8 +80,9 @@ export class Admission {
   }
 
   /**
-   * Whether a write has to wait on, by what it would have cost before. It is not looked up for that: where its key lies in a segment that
-   * is elsewhere, that would be rebuilt again and again, in the very memory that it waits for.
+   * Returns whether a write must keep waiting, based on its previously computed cost. The key is not looked up again:
+   * if it lies in a remote segment, that segment would be rebuilt repeatedly, in the very memory that the write waits
+   * for.
    */
   waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
     if (this.hasSpaceFor(cost)) return false;
@@ -86,7 +91,7 @@ export class Admission {
     return !this.isFull(sinceMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
   }
 
-  /** A write that may use the reserve has changed the live bytes of the partition by so much. */
+  /** Records how much a write that may use the reserve has changed the partition's live bytes. */
   onConsumerWrite(growthBytes: number): void {
     if (this.deps.primary.memory.pressure === 'none') return;
     this.reserveUsedBytes = Math.max(0, this.reserveUsedBytes + growthBytes);

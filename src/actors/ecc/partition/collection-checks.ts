@@ -1,25 +1,29 @@
 /**
- * A read of a whole collection is decided in one turn, as every request is. Most of its work is to hold each bucket against what was sealed, and to see that
- * none is lost: for a large one that is done in the turns before. Buckets that are written meanwhile need neither.
+ * Verifies large collections ahead of a full read. Like every request, such a read executes within one event-loop
+ * iteration. Most of its work is to verify each bucket against what was sealed and to check that none is lost, so for a
+ * large collection that is done in the preceding iterations. Buckets written meanwhile need neither check.
  */
 import { RECORD_HASH_HEAD } from '../../../store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { LedPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';
 
-/** A few milliseconds. */
+/** The buckets checked per event-loop iteration, which takes a few milliseconds. */
 const BUCKETS_A_TURN = 2_000;
 
 /**
- * `none`: the request needs none, or has to do without. `under way`: it is attempted again. `sound`: what is here of the collection is as it was written.
- * `whole`: all of it is here as well.
+ * The state of a check:
+ * - `none`: the request needs no check, or must do without one;
+ * - `under way`: the request will be attempted again;
+ * - `sound`: the locally held part of the collection is intact;
+ * - `whole`: it is intact and entirely local.
  */
 export type Check = 'none' | 'under way' | 'sound' | 'whole';
 
 interface Progress {
-  /** Tells the collection from later ones of its key. */
+  /** Distinguishes the collection from later collections under the same key. */
   readonly run: number;
-  /** Of the store, when the check began. */
+  /** The store's loss count when the check began. */
   readonly losses: number;
   next: number;
   isWhole: boolean;
@@ -35,7 +39,7 @@ export class CollectionChecks {
     this.attemptLater = attemptLater;
   }
 
-  /** Goes on with the check of what the request reads. Changes nothing but that it drops what is damaged. */
+  /** Continues checking the collection that the request reads. Its only side effect is to drop damaged data. */
   of(pending: PendingRequest, request: KeyedRequest): Check {
     if (request.type !== 'get' || (request.hash?.type !== 'all' && request.hash?.type !== 'any')) return 'none';
     const { key } = request;

@@ -1,4 +1,4 @@
-/** What requests mean for the store of a partition, by the same rules as in raft mode (store/kv-decisions.ts). */
+/** Executes requests against a partition's store, by the same rules as in raft mode (store/kv-decisions.ts). */
 import { KvDecisions, NotedMisses } from '../../../store/kv-decisions.js';
 import type { ValueWrite } from '../../../store/log/logged-writes.js';
 import type {
@@ -22,7 +22,7 @@ export class Decisions {
   readonly misses: NotedMisses;
   private readonly decisions: KvDecisions;
 
-  /** @param epoch in which the primary has begun */
+  /** @param epoch The epoch in which the primary took over. */
   constructor(primary: LedPartition, epoch: number) {
     this.primary = primary;
     this.misses = new NotedMisses(epoch);
@@ -36,8 +36,8 @@ export class Decisions {
   }
 
   /**
-   * Sealed segments without their bytes that the decision needs, the first in any case.
-   * @param isChecked what it will read has been held against what was sealed
+   * Returns the sealed segments that the request needs and whose bytes are not local, or at least the first of them.
+   * @param isChecked Whether the data that it will read has already been verified against what was sealed.
    */
   segmentsNeeded(request: KvRequest, isChecked = false): readonly number[] {
     const { store } = this.primary;
@@ -53,7 +53,7 @@ export class Decisions {
     return this.decisions.write(this.misses.settle(request));
   }
 
-  /** As `write`, of a request whose value has been written as `run`, which is over then. */
+  /** Like `write`, for a request whose value has already been written as `run`. The run is consumed. */
   finish(request: ValueWrite, run: FragmentRun): WriteReply {
     return this.decisions.finish(run, this.misses.settle(request));
   }
@@ -62,18 +62,21 @@ export class Decisions {
     return this.misses.answer(request, this.decisions.read(request, nowMs));
   }
 
-  /** Whether the request asks for something that has to be removed before it is answered, beside what is over. */
+  /** Returns whether the request refers to lost data, which, like expired data, must be removed before the reply. */
   isAboutLost(request: KeyRequest): boolean {
     return this.decisions.isAboutLost(request);
   }
 
-  /** Removes what the request is about if its time is over at `nowMs`, to which the store's clock moves, or it is lost. A change as any write. */
+  /**
+   * Advances the store's clock to `nowMs`, and removes what the request refers to if it has expired or is lost. This is
+   * a change like any write.
+   */
   removeIfOver(request: KeyRequest, nowMs: number): void {
     this.primary.store.tick(nowMs, 0);
     this.decisions.dropOver(request);
   }
 
-  /** All keys are about to be removed. */
+  /** Forgets the noted misses, because all keys are about to be removed. */
   forgetMisses(): void {
     this.misses.settle({ type: 'flush' });
   }

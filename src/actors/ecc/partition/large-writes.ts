@@ -1,10 +1,11 @@
 /**
- * Sets of large values, and changes of a part of one, at the primary of a partition: their fragments are written a piece a turn, so that nothing waits long for them,
- * and no faster than the members take the log. Nobody sees them until the set is decided, when all are there. A request that is
- * given up half-way is definitely not done, and its fragments are dropped; those of a primary that is lost are dropped by the next
- * one (SegmentStore.dropHeadless).
+ * Writes large values, and partial updates of them, on a partition's primary. The fragments are written one piece per
+ * event-loop iteration, so that nothing else waits long, and no faster than the members accept the log. They are
+ * invisible until all are written and the set executes. A request abandoned midway is definitely not applied, and its
+ * fragments are dropped. The fragments of a failed primary are dropped by its successor (SegmentStore.dropHeadless).
  *
- * Owned by PartitionService, to which a request goes back after each piece: it looks again whether the partition still serves.
+ * PartitionService owns this class. A request returns to it after each piece, so that it can check again whether the
+ * partition is still serving.
  */
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -23,15 +24,15 @@ export interface LargeWritesDeps {
   readonly scheduler: Scheduler;
   readonly sizes: PieceSizes;
   readonly clock: Pick<PartitionClock, 'timeMs'>;
-  /** PartitionService.change. */
+  /** See PartitionService.change. */
   change<Result>(work: () => Result): { readonly result: Result };
-  /** Takes up the request again, which may be waiting for the partition to serve. */
+  /** Resumes the request, which may then wait for the partition to serve. */
   goOn(pending: PendingRequest): void;
 }
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
 
-/** A value of which a part is replaced, put together as it is needed: all at once would be a long turn. */
+/** A partially updated value, assembled incrementally because doing it in one step would block the event loop. */
 class ChangedValue {
   private readonly target: Uint8Array;
   private readonly old: PinnedValue;
@@ -45,7 +46,7 @@ class ChangedValue {
     this.change = change;
   }
 
-  /** @returns whether all is there */
+  /** @returns whether the value is complete */
   fillTo(end: number): boolean {
     const { target, old, change } = this;
     const start = this.filledBytes;
@@ -71,7 +72,7 @@ class ChangedValue {
 export class LargeWrites {
   private readonly deps: LargeWritesDeps;
   private readonly runs = new Map<PendingRequest, FragmentRun>();
-  /** What changes of a part amount to. */
+  /** The full set request that each partial update amounts to. */
   private readonly sets = new WeakMap<PendingRequest, SetRequest>();
   private readonly changes = new Map<PendingRequest, ChangedValue>();
 
@@ -79,14 +80,14 @@ export class LargeWrites {
     this.deps = deps;
   }
 
-  /** Whether the request is a set of a large value: the others here are only asked about those. */
+  /** Returns whether the request sets a large value. The other methods are called only for such requests. */
   isLarge(request: KvRequest): request is SetRequest {
     return request.type === 'set' && request.value.length > this.deps.sizes.largeValueBytes;
   }
 
   /**
-   * A change of a part of a large value as a set of the whole, as long as nobody else changes that: so it can be written in pieces. Undefined for all
-   * others.
+   * Converts a partial update of a large value into a set of the whole value, conditional on its version, so that it
+   * can be written in pieces. Returns undefined for all other requests.
    */
   asSet(pending: PendingRequest, request: KvRequest, nowMs: number): SetRequest | undefined {
     if (request.type !== 'append' && request.type !== 'overwrite') return undefined;
@@ -114,7 +115,10 @@ export class LargeWrites {
     return set;
   }
 
-  /** What the change is answered when its set is decided; undefined: somebody has changed the value, and it has to begin anew. */
+  /**
+   * Converts the reply of the set into the reply of the partial update. Returns undefined if the value was changed
+   * concurrently and the update must restart.
+   */
   answerTo(
     pending: PendingRequest,
     request: KeyWrite,
@@ -127,13 +131,16 @@ export class LargeWrites {
     return reply.applied ? { type, valueBytes: value.length, version: reply.version } : undefined;
   }
 
-  /** The fragments of a request of which all are written. */
+  /** Returns the request's fragments if all of them have been written. */
   wholeRunOf(pending: PendingRequest, { value }: SetRequest): FragmentRun | undefined {
     const run = this.runs.get(pending);
     return run?.valueBytes === value.length ? run : undefined;
   }
 
-  /** Writes the next piece, and has the request taken up again in a later turn; or fails it. The partition serves and takes writes. */
+  /**
+   * Writes the next piece and resumes the request in a later event-loop iteration, or fails it. The partition must be
+   * serving and accepting writes.
+   */
   goOn(pending: PendingRequest, { value }: SetRequest): void {
     const { deps } = this;
     try {
@@ -146,24 +153,24 @@ export class LargeWrites {
     }
   }
 
-  /** What is still to be written of a request: that is what there has to be memory for. */
+  /** Returns the unwritten part of a request, which is what still needs memory. */
   restOf(pending: PendingRequest, request: SetRequest): SetRequest {
     const run = this.runs.get(pending);
     return run === undefined ? request : { ...request, value: request.value.subarray(run.valueBytes) };
   }
 
-  /** Inside of a change: decides the set. */
+  /** Executes the set. It must be called inside a change. */
   finish(pending: PendingRequest, request: SetRequest, run: FragmentRun): WriteReply {
     this.runs.delete(pending);
     return this.deps.decisions.finish(request, run);
   }
 
-  /** Drops what has been written for requests that have been given up. The partition serves. */
+  /** Drops the fragments of abandoned requests. The partition must be serving. */
   dropSettled(): void {
     for (const pending of [...this.runs.keys(), ...this.changes.keys()]) if (pending.settled) this.drop(pending);
   }
 
-  /** The partition is led elsewhere. */
+  /** Releases the pinned values when this node is no longer the primary. */
   end(): void {
     for (const change of this.changes.values()) change.letGo();
     this.changes.clear();

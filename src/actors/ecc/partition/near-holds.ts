@@ -1,8 +1,10 @@
 /**
- * Who holds which keys of one partition near, and until when (docs/internals/replication.md, I30). It belongs to the node's place in the group, not to a
- * primaryship: what one has promised binds the next one here, which waits for no lease.
+ * Tracks which near caches hold which keys of one partition, and until when (docs/internals/replication.md, I30). The
+ * table belongs to the node's shard position and not to one tenure as primary: its promises also bind this node's next
+ * tenure, which waits for no lease.
  *
- * Invariant: of each key that a holder may answer from its copy, either the pair is in the table, or a recall is open.
+ * Invariant: for every key that a holder may serve from its copy, either the (key, holder) pair is in the table or an
+ * invalidation is pending.
  */
 import { LIMITS } from '../../../base/limits.js';
 import { PROMISE_MS } from '../../../service/near/messages.js';
@@ -18,15 +20,18 @@ import {
 import type { Scheduler } from '../../runtime/scheduler.js';
 
 export interface Holder {
-  /** Tells him to let go. What it returns ends with his answer, or at `untilMs`; undefined if that is over. */
+  /**
+   * Tells the holder to drop its copy. The returned invalidation completes with the holder's reply or at `untilMs`.
+   * Returns undefined if that time has passed.
+   */
   recall(partition: number, tag: InvalidatedKeys, untilMs: number): Invalidation | undefined;
 }
 
-/** What the partitions of a node share. */
+/** The near-cache state shared by a node's partitions. */
 export interface NearRules {
-  /** By how much one clock may be faster than another: 1.1 for a tenth. */
+  /** The factor by which one clock may run faster than another, such as 1.1 for 10%. */
   readonly drift: number;
-  /** Pairs of key and holder that there is still room for. */
+  /** The remaining capacity for (key, holder) pairs. */
   pairsLeft: number;
 }
 
@@ -35,20 +40,23 @@ export interface NearHoldsDeps {
   readonly rules: NearRules;
   readonly scheduler: Scheduler;
   readonly tagOf: (key: Uint8Array) => number;
-  /** For how long nobody else can lead the partition; 0 while nothing may be promised. */
+  /** Returns how long no other node can become primary of the partition, or 0 while nothing may be promised. */
   readonly sureForMs: () => number;
-  /** Answers that have waited may leave. */
+  /** Called when replies that waited for invalidations may be sent. */
   readonly onRecalled: () => void;
 }
 
 interface Hold {
   readonly holder: Holder;
   readonly tags: Set<number>;
-  /** On this node's clock: from then on he answers from no copy, however slow his own is. Never falls. */
+  /**
+   * The time, on this node's clock, after which the holder serves no copy, however slow its own clock is. It never
+   * decreases.
+   */
   untilMs: number;
 }
 
-/** Held keys that count as read at each upkeep. */
+/** The number of held keys marked as read in each maintenance round. */
 const TOUCHES = 256;
 
 export class NearHolds implements KeptCopies {
@@ -56,7 +64,7 @@ export class NearHolds implements KeptCopies {
   readonly recalls: PendingInvalidations;
   private readonly deps: NearHoldsDeps;
   private readonly holds = new Map<Holder, Hold>();
-  /** No list is empty. */
+  /** The holds by key tag. No list is empty. */
   private readonly byTag = new Map<number, Hold[]>();
   private untouched: Iterator<number, undefined> | undefined;
   private isProgressDue = false;
@@ -67,12 +75,15 @@ export class NearHolds implements KeptCopies {
     this.recalls = new PendingInvalidations(() => this.goOnSoon());
   }
 
-  /** Nobody answers from a copy, and nobody is waited for. */
+  /** Whether no holder may serve a copy and no invalidation is pending. */
   get isEmpty(): boolean {
     return this.holds.size === 0 && this.recalls.isEmpty;
   }
 
-  /** Of a key whose committed value he is given in this step. Returns for how long, as `renew` does. */
+  /**
+   * Registers the holder for a key whose committed value it receives in this step. Returns the duration of the promise,
+   * as `renew` does.
+   */
   promise(holder: Holder, tag: number): number {
     const { rules } = this.deps;
     const others = this.byTag.get(tag);
@@ -88,13 +99,13 @@ export class NearHolds implements KeptCopies {
     return forMs;
   }
 
-  /** For how long he may believe what he holds, in ms from when he has asked; 0: no longer than before. */
+  /** Returns how long the holder may trust its copies, in ms from when it sent the request. 0 means no extension. */
   renew(holder: Holder): number {
     const hold = this.holds.get(holder);
     return hold === undefined ? 0 : this.extend(hold);
   }
 
-  /** He has no copy any more. */
+  /** Records that the holder no longer has a copy. */
   forget(holder: Holder, tag: InvalidatedKeys): void {
     const hold = this.holds.get(holder);
     if (hold === undefined) return;
@@ -102,7 +113,10 @@ export class NearHolds implements KeptCopies {
     if (tag === ALL_KEYS) this.holds.delete(holder);
   }
 
-  /** Those whose time is over are told as well: a renewal would make their copies good again. */
+  /**
+   * Invalidates the copies of a changed key. Holders whose promise has expired are notified too, because a renewal
+   * would revalidate their copies.
+   */
   onChanged(key: Uint8Array | undefined, others = NO_INVALIDATIONS): void {
     if (this.holds.size === 0 && others.length === 0) return;
     const tag = key === undefined ? ALL_KEYS : this.deps.tagOf(key);
@@ -119,14 +133,17 @@ export class NearHolds implements KeptCopies {
     return this.recalls.isEmpty ? NO_INVALIDATIONS : this.recalls.of(keys.map(({ key }) => this.deps.tagOf(key)));
   }
 
-  /** What the answer waits for. To be asked in the step in which the request is decided. */
+  /** Returns the invalidations that the reply must wait for. Call it in the step in which the request executes. */
   recallsFor(request: KvRequest): readonly Invalidation[] {
     if (this.recalls.isEmpty) return NO_INVALIDATIONS;
     if (request.type === 'transaction') return this.recallsOf([request, ...request.unchanged, ...request.requests]);
     return 'key' in request ? this.recallsOf([request]) : this.recalls.all;
   }
 
-  /** @param touch marks a key as read: those that are read most are never asked for. Undefined: nothing is evicted by that */
+  /**
+   * @param touch Marks a key as read, since reads of the hottest keys never reach the primary. Undefined if eviction
+   *   does not depend on reads.
+   */
   upkeep(touch: ((tag: number) => void) | undefined): void {
     const nowMs = this.deps.scheduler.nowMs();
     if (this.deps.rules.pairsLeft <= 0) {
@@ -172,18 +189,18 @@ export class NearHolds implements KeptCopies {
   }
 }
 
-/** A key that has just been read at once, and can be promised in the same step. */
+/** A key that has just been read on the fast path and can be promised in the same step. */
 export interface Holdable {
   readonly holds: NearHolds;
   readonly tag: number;
-  /** What its value has left; 0: it lives for ever, or there is none. */
+  /** The remaining TTL, or 0 if the value does not expire or does not exist. */
   readonly ttlMs: number;
 }
 
-/** What a pair takes of the heap, about. */
+/** The approximate heap size of one (key, holder) pair. */
 const PAIR_BYTES = 128;
 
-/** @param maxBytes the memory cap, beside which the table takes a sixteenth at most */
+/** @param maxBytes The memory limit. The table takes at most a sixteenth of it in addition. */
 export function nearRules(driftPercent: number, maxBytes: number): NearRules {
   const pairsLeft = Math.min(LIMITS.maxHeldPairs, Math.floor(maxBytes / 16 / PAIR_BYTES));
   return { drift: 1 + driftPercent / 100, pairsLeft };

@@ -1,13 +1,15 @@
 /**
- * A write that answers with the value that it replaces, ends or gives a lifetime is decided in one turn, as every request is. Most of its work is to copy
- * that value: a large one is copied in the turns before. If it changes meanwhile, the decision copies the new one itself.
+ * Copies large old values ahead of the write that returns them. Like every request, a write that returns the value that
+ * it replaces, deletes or gives a TTL executes within one event-loop iteration. Most of its work is copying that value,
+ * so a large one is copied in the preceding iterations. If the value changes meanwhile, the write copies the new one
+ * itself.
  */
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
 import type { LedPartition } from '../replica.js';
 import type { KeyedRequest } from './decisions.js';
 
-/** Pieces that are copied in a turn. */
+/** The number of pieces copied per event-loop iteration. */
 const PIECES_A_TURN = 16;
 
 interface Copy {
@@ -29,8 +31,8 @@ export class OldValues {
   }
 
   /**
-   * Goes on with the copy, of a value whose segments are at hand. Once it is whole: the value that the key has now. `under way`: the request is attempted
-   * again. Undefined: it needs none, or has to do without.
+   * Continues copying a value whose segments are local. Returns the key's current value once the copy is complete,
+   * `under way` if the request will be attempted again, and undefined if it needs no copy or must do without one.
    */
   of(pending: PendingRequest, request: KeyedRequest, nowMs: number): Uint8Array | 'under way' | undefined {
     const wantsOld = request.type === 'expire' ? request.returnValue : 'returnOld' in request && request.returnOld;

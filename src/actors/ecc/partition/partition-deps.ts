@@ -1,4 +1,7 @@
-/** What the files that answer for one partition are given, and what they ask of one another (partition-service.ts). */
+/**
+ * Defines the dependencies of the modules that serve one partition, and the interfaces between them
+ * (partition-service.ts).
+ */
 import type { DcacheError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/log.js';
 import type { Repacking } from '../../../store/segments/repacking.js';
@@ -21,7 +24,7 @@ export interface PartitionServiceDeps {
   readonly position: number;
   readonly primary: LedPartition;
   readonly decisions: Decisions;
-  /** Makes values smaller before they are stored. */
+  /** Compresses a write's values before they are stored. */
   pack(write: KeyWrite): KeyWrite;
   packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
   readonly repacking: Repacking;
@@ -30,55 +33,61 @@ export interface PartitionServiceDeps {
   readonly holds?: NearHolds | undefined;
   readonly rebuilder: SegmentRebuilder;
   readonly lease: { readonly isHeld: boolean };
-  /** Undefined: the lease is enough. */
+  /** If undefined, the lease suffices for reads. */
   readonly confirmation?: Pick<ReadConfirmation, 'confirm'> | undefined;
   readonly scheduler: Scheduler;
   readonly slices: Slices;
-  /** Whether all members know the entry that ends all keys. */
+  /** Returns whether all members support the log entry that deletes all keys. */
   deletesKeysAtomically(): boolean;
-  /** Whether they know collections of any size. */
+  /** Returns whether all members support collections of any size. */
   knowsCollections(): boolean;
-  /** How large values are cut; by LIMITS if left out. */
+  /** How large values are split. Defaults to the values in LIMITS. */
   readonly pieceSizes?: PieceSizes | undefined;
   readonly logger: Logger;
-  /** Decides what has expired. */
+  /** The clock that decides expiry. */
   readonly clock: Pick<PartitionClock, 'timeMs' | 'maybeLogTime'>;
-  /** The most that a write may ever cost at this node. */
+  /** Returns the largest cost that this node can ever admit for one write. */
   readonly largestWriteBytes: () => number;
-  /** Cleaning has written `movedBytes` once more, `evictions` values have been ended to make room. */
+  /** Reports that cleaning has rewritten `movedBytes` and that `evictions` values were evicted to free memory. */
   onMemoryFreed(movedBytes: number, evictions: number): void;
-  /** A write was refused for want of memory. */
+  /** Called when a write is refused for lack of memory. */
   onRefused(): void;
-  /** Whether the next two may have something to say. */
+  /** Returns whether `shortage` or `diskTrouble` may report a problem. */
   isHindered(): boolean;
-  /** Why waiting is of no use, for requests that cannot be decided now. */
+  /** Returns the error for requests that cannot execute now, if waiting is futile. */
   shortage(): DcacheError | undefined;
-  /** Why no write is taken, though reads are answered. */
+  /** Returns the error for writes while only reads can be served. */
   diskTrouble?(): DcacheError | undefined;
-  /** Whether a write could not be committed here, and had better wait for the next primary. */
+  /** Returns whether a write could not be committed here and should wait for the next primary. */
   isDiskStuck?(): boolean;
-  /** The log has grown: there is something to send. */
+  /** Called when the log has new entries to send. */
   onChanged(): void;
-  /** Not decided here, to be routed anew. */
+  /** Returns a request that was not executed here to the router. */
   giveBack(pending: PendingRequest): void;
 }
 
-/** The service of a partition, as those see it who decide for it. */
+/** The interface of a partition's service for the modules that execute its requests. */
 export interface Serving {
-  /** This node is not the primary any more. */
+  /** Whether this node has ceased to be the primary. */
   readonly hasEnded: boolean;
-  /** No change begins, since the partition is about to be handed over. */
+  /** Whether new changes are blocked because the partition is about to be handed over. */
   readonly isDraining: boolean;
   readonly news: KeyEventBuffer;
-  /** As `LedPartition.change`; whoever listens hears of it, and it is sent. */
+  /** Like `LedPartition.change`, but also notifies subscribers and schedules replication. */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };
-  /** @param index everything that the reply rests on is committed with it. @param hasCommand the request has put something into the log itself */
+  /**
+   * @param index The log index that must be committed before the reply is sent.
+   * @param hasCommand Whether the request has itself written to the log.
+   */
   respond(pending: PendingRequest, reply: KvReply, index: number, hasCommand: boolean): void;
-  /** Until the next progress, unless that is of no use. What has an entry in the log waits in any case. */
+  /**
+   * Parks the request until the next progress, unless waiting is futile. A request with an entry in the log always
+   * waits.
+   */
   wait(pending: PendingRequest, resume: () => void): void;
-  /** Calls `resume` when the bytes of these segments are here. */
+  /** Calls `resume` when the bytes of these segments are available locally. */
   rebuild(pending: PendingRequest, numbers: readonly number[], resume: () => void): void;
-  /** Of a request that this primary cannot answer any more. */
+  /** Gives up a request that this primary can no longer answer. */
   giveUp(pending: PendingRequest): void;
   onProgress(): void;
 }

@@ -1,4 +1,7 @@
-/** Ends the keys of one partition that this node leads: by one entry where all of them go (docs/internals/replication.md, I23), else a chunk a turn. */
+/**
+ * Deletes the keys of one partition of which this node is primary. It uses a single log entry if all keys go
+ * (docs/internals/replication.md, I23), and otherwise one chunk per event-loop iteration.
+ */
 import { ALL_DATABASES } from '../../../store/databases.js';
 import { FIRST_TAG } from '../../../store/index/hash-index.js';
 import { removeKeys } from '../../../store/remove-keys.js';
@@ -6,15 +9,18 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { LedPartition } from '../replica.js';
 
-/** Keys that a flush removes in one entry, where other members do not know a flush, or other databases have keys that stay. */
+/**
+ * The keys that a chunked flush removes per entry. Chunks are used if other members do not support the flush entry, or
+ * if other databases have keys that must stay.
+ */
 const FLUSH_KEYS = 256;
-/** Cleaning for every chunk of a flush. */
+/** The cleaning budget for each chunk of a flush. */
 const FLUSH_CLEANING_BYTES = 256 * 1024;
 
 export class PartitionFlush {
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
-  /** Those that have removed something and go on. */
+  /** The flushes in progress that have already removed keys. */
   private begun: PendingRequest[] = [];
 
   constructor(deps: PartitionServiceDeps, service: Serving) {
@@ -43,7 +49,10 @@ export class PartitionFlush {
     this.service.respond(pending, { type: 'flush', removed }, index, true);
   }
 
-  /** Removes the keys from `fromTag` on, a chunk a turn. `removed` are gone by the entries up to `index`. */
+  /**
+   * Removes the keys from `fromTag` on, one chunk per time slice. `removed` counts the keys already removed by the
+   * entries up to `index`.
+   */
   private flushFrom(pending: PendingRequest, fromTag: number, removed: number, index: number): void {
     const { primary, decisions, clock, slices } = this.deps;
     if (pending.settled) return;
@@ -78,12 +87,12 @@ export class PartitionFlush {
   }
 }
 
-/** The one that a flush is about. */
+/** Returns the database that a flush applies to. */
 function databaseIn({ request }: PendingRequest): number {
   return (request.type === 'flush' ? request.database : undefined) ?? 0;
 }
 
-/** Whether a flush leaves some of the keys. */
+/** Returns whether a flush leaves some keys in place. */
 function othersStay({ store }: LedPartition, pending: PendingRequest): boolean {
   const database = databaseIn(pending);
   return database !== ALL_DATABASES && (database > 0 || store.values.marked.length > 0);

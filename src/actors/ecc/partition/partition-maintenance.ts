@@ -1,6 +1,7 @@
 /**
- * What the primary of a partition does that no request asks for: it removes what has expired, evicts, cleans, gives memory back at rest, and
- * makes memory free for this node and for members that are short. Owned by PartitionService, through which it changes the partition.
+ * The background work of a partition's primary: expiry, eviction, cleaning, returning memory when idle, and reclaiming
+ * memory for this node and for members that are short of it. PartitionService owns it, and all changes to the partition
+ * go through that service.
  */
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { LedPartition } from '../replica.js';
@@ -11,29 +12,31 @@ import type { SegmentRebuilder } from '../ports.js';
 import { StripeCompaction } from './stripe-compaction.js';
 import type { PartitionClock } from '../../../store/log/log-clock.js';
 
-/** Work on expired values, cleaning and a lowered cap in one go: a pause of about a millisecond. */
+/**
+ * The budget of one step of expiry, cleaning or eviction after a lowered memory limit. It takes about a millisecond.
+ */
 const STEP_BYTES = 64 * 1024;
-/** What a step of packing anew may take. */
+/** The budget of one recompression step. */
 const REPACKING_BYTES = 512 * 1024;
-/** Cleaning waits so long for an answer of members that it has asked for memory. */
+/** How long cleaning waits for a reply from the members that it has asked for memory. */
 const ASKED_MS = 50;
-/** Members that are short are asked so often how they stand, though nothing is written. */
+/** The interval at which members that are short of memory are polled while nothing is written. */
 const STANDING_NEWS_MS = 100;
 const FOR_MEMBERS: ReliefTerms = { isLastResort: true, isForMembers: true };
 
 export interface PartitionMaintenanceDeps extends Omit<RemoteMaintenanceDeps, 'mayChange'> {
   readonly repacking: Repacking;
-  /** What is to be stored of the value of `key`; undefined: it stays as it is. */
+  /** Returns the compressed value for `key`, or undefined if it is to be stored unchanged. */
   packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;
-  /** Cleaning has written `movedBytes` once more, `evictions` values have been ended to make room. */
+  /** Reports that cleaning has rewritten `movedBytes` and that `evictions` values were evicted to free memory. */
   onMemoryFreed(movedBytes: number, evictions: number): void;
-  /** The partition is led here no more. */
+  /** Returns whether this node has ceased to be the primary. */
   hasEnded(): boolean;
-  /** It is being handed over: nothing is to be changed. */
+  /** Returns whether the partition is being handed over and must not be changed. */
   isDraining(): boolean;
-  /** Lets `work` change the partition; `index` is 0 if it has not. */
+  /** Lets `work` change the partition. `index` is 0 if nothing changed. */
   change<Result>(work: () => Result): { readonly result: Result; readonly index: number };
-  /** There is something to send. */
+  /** Called when there is something to send. */
   onChanged(): void;
 }
 
@@ -42,12 +45,15 @@ export class PartitionMaintenance {
   private readonly elsewhere: UpkeepElsewhere;
   private readonly rest: ShrinkAtRest;
   private readonly compaction: StripeCompaction;
-  /** Where the log ended when it had looked through everything: who takes over before that is committed may find older values. */
+  /**
+   * The last log index when the repacking pass finished. If a failover happens before it commits, the new primary may
+   * find older values.
+   */
   private lookedThroughIndex = 0;
-  /** What has been told of making room. */
+  /** The number of bytes moved to free memory that have already been reported. */
   private reportedMoved = 0;
   private reportedEvicted = 0;
-  /** When something was last given up for members that are full: news from before say nothing of it. */
+  /** The last time that data was evicted for members that are full. Earlier reports do not reflect that eviction. */
   private helpedAtMs = Number.MIN_SAFE_INTEGER;
 
   constructor(deps: PartitionMaintenanceDeps) {
@@ -57,18 +63,21 @@ export class PartitionMaintenance {
     this.elsewhere = new UpkeepElsewhere({ ...deps, mayChange: () => this.mayChange });
   }
 
-  /** Whether work that no request asks for may change the partition now. */
+  /** Whether background work may change the partition now. */
   get mayChange(): boolean {
     const { primary } = this.deps;
     return !this.deps.hasEnded() && !this.deps.isDraining() && primary.serving && !primary.isFull;
   }
 
-  /** No value here needs a dictionary of a lower number, nor will any primary that follows find one (I21). 0: that is not known. */
+  /**
+   * No value here needs a dictionary numbered lower than this, and no later primary will find one that does (I21). 0
+   * means unknown.
+   */
   get packedFrom(): number {
     return this.deps.primary.durableIndex >= this.lookedThroughIndex ? this.deps.repacking.clearedBelow : 0;
   }
 
-  /** To be called often. Returns whether there is more to do that should not wait. */
+  /** Does one step of maintenance, and returns whether more urgent work remains. Call it often. */
   step(): boolean {
     if (!this.mayChange) return false;
     this.reportFreedMemory();
@@ -93,7 +102,7 @@ export class PartitionMaintenance {
     this.reportedEvicted = evicted;
   }
 
-  /** Where there is plenty of memory: it takes some before it saves any. */
+  /** Recompresses values only when memory is plentiful, because doing so uses memory before it saves any. */
   private repack(): void {
     const { primary, repacking } = this.deps;
     const { memory, store } = primary;
@@ -108,9 +117,7 @@ export class PartitionMaintenance {
     if (value !== undefined) storeRepacked(store, key, value);
   }
 
-  /**
-   * Makes memory free by about `budgetBytes` of work. False if nothing is to be gained here.
-   */
+  /** Frees memory with about `budgetBytes` of work. Returns false if nothing can be gained in this partition. */
   relieve(budgetBytes: number, terms: ReliefTerms = {}): boolean {
     const { primary, clock } = this.deps;
     if (this.deps.hasEnded() || !primary.serving) return false;
@@ -127,7 +134,10 @@ export class PartitionMaintenance {
     return memory.allowanceBytes < memory.deniedBytes && !memory.isKnownSince(nowMs - ASKED_MS);
   }
 
-  /** Makes room for members that are full and lead nothing themselves, a little with each news of theirs. For members that are short. */
+  /**
+   * Frees memory for members that are full and are not primaries themselves, a little after each of their memory
+   * reports. Called when members are short of memory.
+   */
   relieveMembers(budgetBytes: number): void {
     const { primary, scheduler, clock } = this.deps;
     const { memory } = primary;
@@ -145,21 +155,22 @@ export class PartitionMaintenance {
   }
 }
 
-/** Since the last change that somebody else has made. */
+/** The time since the last change from another source after which the partition counts as idle. */
 const REST_MS = 500;
-/** Of moves in one go: a pause of about a millisecond. */
+/** The bytes moved per step, which takes about a millisecond. */
 const BUDGET_BYTES = 256 * 1024;
 
 /**
- * Gives memory back where nobody writes any more, since cleaning otherwise goes along with writes: dead records first, then open segments
- * much larger than what lives in them, for whose growth every member keeps room. One segment at a time, since a release has a place in the
- * log of every member.
+ * Returns memory from a partition that is no longer written to, since cleaning is otherwise driven by writes. It first
+ * removes dead records, and then shrinks open segments that are much larger than their live data, for whose growth
+ * every member reserves memory. It handles one segment at a time, because a release occupies space in every member's
+ * log.
  */
 class ShrinkAtRest {
   private readonly primary: LedPartition;
   private readonly scheduler: Scheduler;
   private lastIndex = -1;
-  /** Infinity: there is nothing to gain before something changes. */
+  /** The time since which the partition has been idle, or Infinity if there is nothing to gain until it changes. */
   private restsSinceMs = Infinity;
 
   constructor(primary: LedPartition, scheduler: Scheduler) {
@@ -167,7 +178,7 @@ class ShrinkAtRest {
     this.scheduler = scheduler;
   }
 
-  /** Whether it is time to `shrink`. To be called often. */
+  /** Whether it is time to call `shrink`. Must be polled frequently. */
   get isDue(): boolean {
     const { lastIndex, memory } = this.primary;
     const nowMs = this.scheduler.nowMs();
@@ -178,24 +189,27 @@ class ShrinkAtRest {
     return nowMs - this.restsSinceMs >= REST_MS && !memory.isReleasing;
   }
 
-  /** A change, if there is anything to gain. */
+  /** Changes the partition if there is memory to gain. */
   shrink(): void {
     const { cleaner } = this.primary.store;
     if (!cleaner.stepInOne(BUDGET_BYTES)) cleaner.vacateOpen(BUDGET_BYTES);
   }
 
-  /** @param index of the change; 0: there was nothing to gain */
+  /** @param index The index of the change, or 0 if there was nothing to gain. */
   onShrunk(index: number): void {
     if (index === 0) this.restsSinceMs = Infinity;
     else this.lastIndex = this.primary.lastIndex;
   }
 }
 
-/** Work on one segment in one go: a pause of a few milliseconds. */
+/** The budget of one step on a segment, which takes a few milliseconds. */
 const SEGMENT_WORK_BYTES = 512 * 1024;
-/** Bytes a second of segments that are rebuilt because something in them has expired. */
+/** The rate, in bytes per millisecond, at which segments are rebuilt to remove expired values. */
 const EXPIRY_BYTES_PER_MS = 256;
-/** A segment that could not be had, or with which nothing could be done, is tried again after this, or when something else was done. */
+/**
+ * A segment that could not be rebuilt, or that yielded nothing, is retried after this delay or once other work has
+ * succeeded.
+ */
 const AGAIN_MS = 1_000;
 
 interface RemoteMaintenanceDeps {
@@ -205,24 +219,26 @@ interface RemoteMaintenanceDeps {
   readonly scheduler: Scheduler;
   readonly logger: Logger;
   readonly clock: Pick<PartitionClock, 'timeMs' | 'maybeLogTime'>;
-  /** Whether the partition may be changed now, by work that nobody has asked for. */
+  /** Returns whether background work may change the partition now. */
   mayChange(): boolean;
-  /** Lets `work` change the partition; `index` is 0 if it has not. */
+  /** Lets `work` change the partition. `index` is 0 if it changed nothing. */
   change(work: () => void): { readonly index: number };
 }
 
 /**
- * The upkeep where segments are elsewhere: at a stand-in, which has folded and dropped them, or where they were found damaged. Cleaning, expiry
- * and eviction say which segment they want next; it is rebuilt for them, one at a time, and used in the turn in which it is there, since it
- * may be dropped again right afterwards. What has expired is not read by anybody, so it is fetched at a pace at which the rebuilding does not
- * matter; when memory is short (`relieve`), whatever frees some is, as fast as it goes.
+ * Maintenance of segments whose bytes are not local, because an acting primary has folded and dropped them or they were
+ * found damaged. Cleaning, expiry and eviction name the segment that they need next. Segments are rebuilt one at a time
+ * and used in the event-loop iteration in which they arrive, since they may be dropped again right afterwards.
+ *
+ * No client reads expired values, so their segments are fetched at a rate at which the rebuild cost is negligible. When
+ * memory is short (`relieve`), any segment that frees memory is fetched as fast as possible.
  */
 class UpkeepElsewhere {
   private readonly deps: RemoteMaintenanceDeps;
   private isFetching = false;
-  /** On the scheduler's clock. */
+  /** The time of the next expiry pass, on the scheduler's clock. */
   private nextExpiryMs = 0;
-  /** What has just been tried in vain, as `nameOf` names it. */
+  /** The recent unsuccessful attempts, keyed by `nameOf`. */
   private readonly fruitless = new Set<string>();
   private fruitlessUntilMs = 0;
 
@@ -230,13 +246,13 @@ class UpkeepElsewhere {
     this.deps = deps;
   }
 
-  /** To be called often. */
+  /** Must be called frequently. */
   step(): void {
     if (this.isFetching || !this.deps.mayChange()) return;
     if (!this.clean()) this.expire();
   }
 
-  /** Memory is short. False if nothing is to be gained by fetching a segment. */
+  /** Frees memory under memory pressure. Returns false if fetching a segment would gain nothing. */
   relieve(isLastResort: boolean): boolean {
     if (this.isFetching) return true;
     const { primary, scheduler, clock } = this.deps;

@@ -1,4 +1,7 @@
-/** Runs scripts where their keys are led: each on a copy of its keys, and what has come of it is carried out in the same turn (docs/internals/replication.md, I27). */
+/**
+ * Runs scripts on the primary of their keys. Each runs on an overlay of its keys, and its effects are applied in the
+ * same event-loop iteration (docs/internals/replication.md, I27).
+ */
 import { bytesEqual } from '../../../base/bytes.js';
 import { slotOf } from '../../../cluster/slots.js';
 import type { ReadKey } from '../../../store/overlay/transaction-overlay.js';
@@ -18,7 +21,7 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { KeyedRequest } from './decisions.js';
 
-/** What scripts have in common with other requests (slow-path.ts). */
+/** The steps that scripts share with other requests (slow-path.ts). */
 interface Way {
   attempt(pending: PendingRequest): void;
   waitToAttempt(pending: PendingRequest): void;
@@ -28,10 +31,13 @@ interface Way {
   newestOf(request: KeyedRequest): number;
 }
 
-/** What a script has done. */
+/** The effects of a script. */
 type ScriptedWrite = Extract<KeyWrite, { readonly type: 'transaction' }>;
 
-/** A script that has missed so many parts of one key does more than go down its pages: all of the key is fetched. */
+/**
+ * A script that has missed this many parts of one key is doing more than descending its pages, so the entire key is
+ * fetched.
+ */
 const PARTS_BEFORE_WHOLE = 8;
 
 export class PartitionScripts {
@@ -39,7 +45,7 @@ export class PartitionScripts {
   private readonly service: Serving;
   private readonly way: Way;
   private readonly long: LongScripts;
-  /** What scripts have needed that was not at hand. */
+  /** The keys that each script needed but that were not available locally. */
   private readonly keysNeeded = new WeakMap<PendingRequest, readonly KeyRequest[]>();
 
   constructor(deps: PartitionServiceDeps, service: Serving, way: Way) {
@@ -49,14 +55,15 @@ export class PartitionScripts {
     this.long = new LongScripts(deps.scheduler, () => service.onProgress());
   }
 
-  /** Nothing of one that runs has happened. */
+  /** Abandons a running script, which has had no effect. */
   end(): void {
     this.long.drop();
   }
 
   /**
-   * A script reads what it needs of its keys, so that a large one costs no more than a small one. What was not at hand is fetched before it runs
-   * again, whether its key was declared or built.
+   * Returns the request extended by the parts that must be local before its script runs. A script reads only what it
+   * needs of its keys, so a large key costs no more than a small one. Parts that were missing are fetched before it
+   * runs again, whether their key was declared or computed.
    */
   withKeysNeeded(pending: PendingRequest): KvRequest {
     const { request } = pending;
@@ -117,7 +124,10 @@ export class PartitionScripts {
     this.executeScript(pending, write, done, nowMs);
   }
 
-  /** @param write what it has done @param done what it is answered then */
+  /**
+   * @param write The effects of the script.
+   * @param done The reply to send once they are applied.
+   */
   private executeScript(pending: PendingRequest, write: ScriptedWrite, done: KvReply, nowMs: number): void {
     const { primary, decisions, scheduler } = this.deps;
     if (!this.way.admits(pending, write, nowMs)) return;

@@ -1,15 +1,15 @@
 /**
- * Answers the requests for one partition while this node is its primary (docs/internals/replication.md). Gets and sets of small values are decided here, all others
- * in slow-path.ts.
+ * Serves the requests for one partition while this node is its primary (docs/internals/replication.md). Gets and sets
+ * of small values execute here, and all other requests in slow-path.ts.
  *
- * A request is decided in one turn on the newest state, committed or not, and its answer waits until everything that it looked
- * at is committed (I7). An answer without a command of its own also needs the lease, which is looked at after the value has been
- * taken (I4 e); one with a command has been acknowledged by all members, so no other primary was serving by then. A primary
- * without other members needs the lease for every answer.
+ * A request executes within one event-loop iteration on the newest state, committed or not, and its reply waits until
+ * everything that it read is committed (I7). A reply without its own log command also needs the lease, which is checked
+ * after the value has been read (I4 e). A reply with a command needs none: all members have acknowledged the command,
+ * so no other primary was serving at that time. A primary without other members needs the lease for every reply.
  *
- * When the primaryship ends, requests that were not decided go back to the router; of those with an entry in the log nobody here can say what
- * will become of them. Before a planned hand-over the partition is drained, so that there are none: what would change something waits, until
- * everything that has is committed and answered.
+ * When this node ceases to be primary, requests that have not executed go back to the router, and those with a log
+ * entry have an unknown outcome. To avoid the latter, the partition is drained before a graceful handover: new writes
+ * wait while all earlier ones are committed and answered.
  */
 import { assert } from '../../../base/assert.js';
 import type { ByteSlab } from '../../../base/bytes.js';
@@ -35,7 +35,7 @@ interface Waiting {
   readonly resume: () => void;
 }
 
-/** A read of a near cache, until its key can be read at once. */
+/** A near-cache read, deferred until its key can be read on the fast path. */
 interface PutOff {
   readonly index: number;
   readonly recalls: readonly Invalidation[];
@@ -45,15 +45,15 @@ interface PutOff {
 export class PartitionService implements Serving {
   readonly primary: LedPartition;
   readonly news: KeyEventBuffer;
-  /** What is done that no request asks for. */
+  /** The partition's background maintenance. */
   readonly upkeep: PartitionMaintenance;
-  /** Taken in so far. Only read by others, as the next two. */
+  /** The number of requests accepted so far. This field and the next two are read-only for other classes. */
   requests = 0;
   isDraining = false;
   hasEnded = false;
   private readonly deps: PartitionServiceDeps;
   private readonly general: SlowPath;
-  /** Those that are decided and wait for a commit: by the index that they rest on, equal ones in the order in which they came. */
+  /** The decided requests that wait for a commit, ordered by the index that they depend on and then by arrival. */
   private decided: PendingRequest[] = [];
   private waiting: Waiting[] = [];
   private readonly nearReads: PutOff[] = [];
@@ -68,15 +68,16 @@ export class PartitionService implements Serving {
     this.upkeep = this.general.upkeep;
   }
 
-  /** Whether a request waits for something else than its commit. */
+  /** Whether any request is waiting for something other than its commit. */
   get isWaiting(): boolean {
     return this.waiting.length > 0;
   }
 
   /**
-   * The answer to a read that waits for nothing, neither rebuilt segments nor a commit nor the lease. Undefined: `execute` finds out what it
-   * waits for. Nothing happens between two lines here, so the lease may be looked at first.
-   * @param slab for values, which the caller soon drops
+   * The fast path for a read that needs to wait for nothing: no segment rebuild, commit or lease. Returns undefined
+   * otherwise, and `execute` then determines what to wait for. The method is synchronous, so the lease may be checked
+   * first.
+   * @param slab The memory for values, which the caller drops soon.
    */
   tryFastGet({ key, range, hash, notesMiss }: GetRequest, slab: ByteSlab): GetReply | undefined {
     const { primary, lease, confirmation, clock } = this.deps;
@@ -107,8 +108,9 @@ export class PartitionService implements Serving {
   }
 
   /**
-   * A set of a small value without conditions, that none but near caches listen to and nothing holds up: one look-up, one check of memory, one record. False: it is no
-   * such set, and nothing has happened. Log and segments get the bytes that the general way would write.
+   * The fast path for an unconditional set of a small value that nothing blocks and only near caches watch: one lookup,
+   * one memory check and one record. Returns false, without side effects, for any other set. The log and the segments
+   * get the same bytes as on the slow path.
    */
   private tryFastSet(pending: PendingRequest, request: SetRequest): boolean {
     const { primary, deps } = this;
@@ -142,7 +144,7 @@ export class PartitionService implements Serving {
     return true;
   }
 
-  /** Something is committed, the lease or the roles have changed, or time has passed: what waited may go on. */
+  /** Resumes waiting requests after a commit, a change of lease or roles, or the passage of time. */
   onProgress(): void {
     if (this.hasEnded) return;
     const { commitIndex } = this.primary;
@@ -180,8 +182,9 @@ export class PartitionService implements Serving {
   }
 
   /**
-   * All that the answer rests on is committed. What is not in the log is decided again if it cannot be answered now.
-   * @param isConfirmed the other members have said since that this node leads (read-confirmation.ts)
+   * Replies once everything that the reply depends on is committed. A request without a log entry is decided again if
+   * it cannot be answered now.
+   * @param isConfirmed Whether the other members have since confirmed that this node is primary (read-confirmation.ts).
    */
   private answer(pending: PendingRequest, isConfirmed = false): void {
     const { primary, lease } = this.deps;
@@ -266,12 +269,12 @@ export class PartitionService implements Serving {
 
   // ------------------------------------------------------------------ near caches
 
-  /** Whether near caches may be promised anything now. */
+  /** Whether near caches may be given promises now. */
   get mayPromise(): boolean {
     return this.deps.primary.serving && !this.isDraining && !this.hasEnded;
   }
 
-  /** Of a key for which `tryFastGet` has just had an answer. */
+  /** Returns the means to promise a key that `tryFastGet` has just answered. */
   holdable(key: Uint8Array): Holdable | undefined {
     const { primary, holds, clock } = this.deps;
     const { store } = primary;
@@ -301,20 +304,20 @@ export class PartitionService implements Serving {
 
   // ------------------------------------------------------------------ the end of the office
 
-  /** Begins no change any more, until `resume`. */
+  /** Blocks new changes until `resume`. */
   drain(): void {
     this.isDraining = true;
     this.deps.holds?.recallAll();
   }
 
-  /** The hand-over that it was drained for is over, or has been given up. */
+  /** Accepts changes again after the handover has completed or been abandoned. */
   resume(): void {
     if (!this.isDraining) return;
     this.isDraining = false;
     this.onProgress();
   }
 
-  /** Nothing is uncommitted, and nobody waits to hear what became of a change. */
+  /** Whether everything is committed and no request is waiting for the outcome of a change. */
   get isDrained(): boolean {
     const { primary } = this;
     const open = [...this.decided, ...this.waiting.map(({ pending }) => pending)];
@@ -322,7 +325,7 @@ export class PartitionService implements Serving {
     return primary.commitIndex >= primary.lastIndex && !waits && !this.general.flushes.isInProgress;
   }
 
-  /** Lets go of what is kept for requests whose time has run out. To be called now and then. */
+  /** Releases the resources of requests that have timed out. Call it periodically. */
   forgetSettled(): void {
     if (this.decided.some(({ settled }) => settled)) {
       for (const { settled, decided } of this.decided) if (settled && decided !== undefined) releaseReply(decided);
@@ -331,7 +334,7 @@ export class PartitionService implements Serving {
     this.general.forgetSettled();
   }
 
-  /** This node is not the primary any more. */
+  /** Shuts the service down when this node ceases to be the primary. */
   end(): void {
     this.hasEnded = true;
     this.deps.holds?.recallAll();

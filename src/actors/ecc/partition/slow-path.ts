@@ -1,6 +1,7 @@
 /**
- * Decides any request for a partition that this node leads; partition-service.ts keeps the ordinary ones for itself. What cannot be decided now waits and
- * begins again from its look-up: while the primary does not serve, while it takes no writes, while memory is made free, while segments are rebuilt.
+ * Executes any request for a partition of which this node is primary; partition-service.ts handles the fast path. A
+ * request that cannot execute now waits and then restarts from its lookup. That happens while the primary is not
+ * serving or not accepting writes, while memory is being reclaimed, and while segments are being rebuilt.
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
@@ -21,7 +22,7 @@ import { PartitionMaintenance } from './partition-maintenance.js';
 import type { KeyedRequest } from './decisions.js';
 
 export class SlowPath {
-  /** What is done that no request asks for. */
+  /** The partition's background maintenance. */
   readonly upkeep: PartitionMaintenance;
   readonly flushes: PartitionFlush;
   private readonly deps: PartitionServiceDeps;
@@ -31,7 +32,7 @@ export class SlowPath {
   private readonly scripts: PartitionScripts;
   private readonly checks: CollectionChecks;
   private readonly oldValues: OldValues;
-  /** Numbers of segments that were rebuilt for a request. */
+  /** The numbers of the segments that were rebuilt for each request. */
   private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
 
   constructor(deps: PartitionServiceDeps, service: Serving) {
@@ -81,7 +82,7 @@ export class SlowPath {
     else this.attempt(pending);
   }
 
-  /** Lets go of what is kept for requests that are settled. */
+  /** Releases the resources of settled requests. */
   forgetSettled(): void {
     if (this.upkeep.mayChange) this.uploads.dropSettled();
   }
@@ -165,7 +166,7 @@ export class SlowPath {
     this.service.respond(pending, reply, Math.max(index, this.newestOf(request)), index > 0);
   }
 
-  /** Index of the newest change that an answer to the request has looked at and that is not committed; 0: there is none. */
+  /** Returns the index of the newest uncommitted change that the request's reply depends on, or 0 if there is none. */
   newestOf(request: KeyedRequest): number {
     const { primary } = this.deps;
     const newest = ({ key }: { readonly key: Uint8Array }): number =>
@@ -174,7 +175,9 @@ export class SlowPath {
     return [...request.unchanged, ...request.requests].reduce((index, part) => Math.max(index, newest(part)), 0);
   }
 
-  /** @param hasFetched what the page needs was fetched once: now it may be a short one. */
+  /**
+   * @param hasFetched Whether the segments for the page were already fetched once, in which case the page may be short.
+   */
   private scan(pending: PendingRequest, request: ScanRequest, hasFetched = false): void {
     const { primary, decisions, clock } = this.deps;
     this.upkeep.step(); // what is over and left out must be gone for a later primary as well (I2)
@@ -188,7 +191,7 @@ export class SlowPath {
     }
   }
 
-  /** Whether there is memory for the write now. If not, it waits or has been refused. */
+  /** Returns whether there is memory for the write now. If not, the request is parked or has been refused. */
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean {
     const verdict = this.admission.admit(
       write,
@@ -206,7 +209,7 @@ export class SlowPath {
     this.admission.onConsumerWrite(growthBytes);
   }
 
-  /** A write that would cost so much. */
+  /** Holds a write of the given cost until memory is available. */
   private waitForSpace(pending: PendingRequest, cost: WriteCost): void {
     this.service.wait(pending, () => {
       const waitsOn = this.admission.waitsOn(cost, sinceOf(pending), pending.timeoutMs, this.deps.scheduler.nowMs());
@@ -230,7 +233,7 @@ export class SlowPath {
   }
 }
 
-/** When the request was taken in. */
+/** Returns the time at which the request was accepted. */
 function sinceOf({ deadlineMs, timeoutMs }: PendingRequest): number {
   return deadlineMs - timeoutMs;
 }

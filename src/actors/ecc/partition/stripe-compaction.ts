@@ -8,17 +8,17 @@ import type { LedPartition } from '../replica.js';
 const CHECK_INTERVAL_MS = 3_000;
 /** Cleaning opens and closes this many gaps as a matter of course while there are writes. */
 const GAPS_WHILE_BUSY = 3;
-/** Bytes that one step moves: a pause of about a millisecond. */
+/** The bytes moved per step, which takes about a millisecond. */
 const STEP_BYTES = 256 * 1024;
 
 export interface StripeCompactionDeps {
   readonly primary: LedPartition;
   readonly scheduler: Scheduler;
-  /** Lets `work` change the partition; `index` is 0 if it has not. */
+  /** Lets `work` change the partition. `index` is 0 if nothing changed. */
   change(work: () => void): { readonly index: number };
 }
 
-/** The partition when the current interval began. */
+/** The partition's state at the start of the current interval. */
 interface IntervalStart {
   readonly atMs: number;
   readonly index: number;
@@ -28,14 +28,14 @@ interface IntervalStart {
 export class StripeCompaction {
   private readonly deps: StripeCompactionDeps;
   private start: IntervalStart | undefined;
-  /** Set while compaction is under way. */
+  /** Set while compaction is in progress. */
   private toleratedGaps: number | undefined;
 
   constructor(deps: StripeCompactionDeps) {
     this.deps = deps;
   }
 
-  /** To be called often, while the partition may be changed. */
+  /** Does one step of compaction if it is due. Call it often while the partition may be changed. */
   step(): void {
     const { primary, scheduler } = this.deps;
     const start = (this.start ??= this.now());
@@ -48,7 +48,7 @@ export class StripeCompaction {
     this.start = this.now();
   }
 
-  /** Near the memory limit eviction keeps gaps open on purpose, and compacts by itself when it has to. */
+  /** Near the memory limit, eviction keeps gaps open on purpose and compacts by itself when necessary. */
   private gapsForWrites(openedBefore: number): number {
     const { cap, partition } = this.deps.primary.store;
     return cap.isAmple ? GAPS_WHILE_BUSY + partition.table.opened - openedBefore : Infinity;

@@ -1,11 +1,11 @@
-/** What a figure draws, as plain data: the script of the page draws it (src/page/report.ts). */
+/** Describes the chart of a figure as plain data, which the page's script draws (src/page/report.ts). */
 
 export type Chart = LineChart | RowChart;
 
-/** Lines over an axis of numbers. */
+/** A line chart over a numeric axis. */
 export interface LineChart {
   readonly type: 'lines';
-  /** `percentiles`: each nine is as wide as the one before, and 100 has a place of its own at the end. */
+  /** On the `percentiles` scale each additional nine has the same width, and 100 has its own position at the end. */
   readonly x: { readonly unit: string; readonly scale: 'linear' | 'percentiles'; readonly most: number };
   readonly y: { readonly unit: string; readonly scale: 'linear' | 'log' };
   readonly lines: readonly {
@@ -17,7 +17,7 @@ export interface LineChart {
   readonly moments?: readonly { readonly at: number; readonly label: string }[];
 }
 
-/** A row for each name, with bars, ranges and marks along an axis of numbers. */
+/** A chart with one row per name, and bars, ranges and marks along a numeric axis. */
 export interface RowChart {
   readonly type: 'rows';
   readonly unit: string;
@@ -28,7 +28,7 @@ export interface RowChart {
     readonly from: number;
     readonly to: number;
     readonly series: number;
-    /** A range: from the least to the most. */
+    /** Marks the bar as a range from minimum to maximum. */
     readonly isThin?: true;
   }[];
   readonly marks: readonly { readonly row: number; readonly at: number; readonly look: MarkLook }[];
@@ -36,7 +36,7 @@ export interface RowChart {
 
 export type MarkLook = 'dot' | 'floor' | 'copies';
 
-/** Bars of a row one behind the other, from 0 on. */
+/** Stacks the bars of a row end to end, starting at 0. */
 export function stacked(
   row: number,
   parts: readonly { readonly series: number; readonly length: number }[],

@@ -1,4 +1,7 @@
-/** A comparison of systems: medians with their spread, memory beside what it tolerates, and ratios where the rounds allow them. */
+/**
+ * Renders a comparison of systems: medians with their spread, memory next to the failures tolerated, and ratios where
+ * the rounds support them.
+ */
 import { amount } from '../../../base/amounts.js';
 import { spreadOf } from '../../measure/statistics.js';
 import type { ComparedRound, ComparedSystem, CompareReport } from '../compare-report.js';
@@ -8,7 +11,7 @@ import { renderFigure, renderTable, type Figure } from './figure.js';
 import type { LabelledComparison } from './labelled.js';
 import { markup, type Markup } from './markup.js';
 
-/** @param figures of the comparison */
+/** @param figures The figures of the comparison. */
 export function renderComparison(comparison: LabelledComparison, figures: readonly Figure[]): Markup {
   const { letter, report } = comparison;
   const { workload, clients, systems, roundMs, warmUpMs, rule } = report;

@@ -1,4 +1,4 @@
-/** Processor time for an operation: of the nodes together, and of the process that sent the requests. */
+/** Plots the CPU time per operation of all nodes together and of the load generator. */
 import { amount } from '../../../base/amounts.js';
 import type { RunReport } from '../run-report.js';
 import { stacked, type RowChart } from './chart.js';
@@ -9,7 +9,7 @@ const NODES_SERIES = 0;
 const DRIVER_SERIES = 4;
 
 export interface CpuPerOperation {
-  /** Microseconds; null when not known: nodes on other machines, or no answers. */
+  /** CPU time in microseconds, or null if unknown because the nodes are on other machines or there were no replies. */
   readonly nodes: number | null;
   readonly driver: number | null;
 }
@@ -39,7 +39,7 @@ export function cpuFigure(runs: readonly LabelledRun[]): Figure {
   };
 }
 
-/** By the mean of the processors that were busy, weighted by time, over the answers a second. */
+/** Divides the time-weighted mean number of busy cores by the throughput in ops/s. */
 export function cpuPerOperation({
   nodes,
   driver,
@@ -54,7 +54,10 @@ export function cpuPerOperation({
   };
 }
 
-/** A sample without a figure, of a node that is down, counts as none busy. Null when no sample has one. */
+/**
+ * Returns the mean number of busy cores, or null if no sample has a value. A sample without a value, from a node that
+ * is down, counts as zero.
+ */
 function busyProcessors(samples: readonly { readonly atMs: number; readonly cpus: number | null }[]): number | null {
   const measured = samples.filter(({ atMs }) => atMs >= 0);
   const [first] = measured;

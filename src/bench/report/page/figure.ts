@@ -1,18 +1,18 @@
-/** A plot with everything around it: heading, what there is to see, legend, and its numbers in a table. */
+/** Renders a plot with its heading, summary, legend and data table. */
 import type { Chart, MarkLook } from './chart.js';
 import { markup, type Insert, type Markup } from './markup.js';
 
 export interface LegendItem {
   readonly label: string;
-  /** Of a series its number; else a mark. */
+  /** The appearance: a bar or line with its series number, or a mark. */
   readonly look: { readonly type: 'bar' | 'line'; readonly series: number } | { readonly type: MarkLook };
 }
 
 export interface Figure {
-  /** Of the page, for the ids of its parts: letters and digits. */
+  /** An identifier within the page, from which element ids are built. Letters and digits only. */
   readonly id: string;
   readonly title: string;
-  /** What there is to see, in words: the text alternative of the drawing. */
+  /** A description of what the plot shows, used as its text alternative. */
   readonly summary: string;
   readonly legend?: readonly LegendItem[];
   readonly chart: Chart;

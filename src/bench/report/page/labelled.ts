@@ -1,11 +1,11 @@
-/** Runs and comparisons with the names that the page calls them by. */
+/** Defines runs and comparisons together with the labels that the page uses for them. */
 import type { CompareReport } from '../compare-report.js';
 import type { RunReport } from '../run-report.js';
 
 export interface LabelledRun {
-  /** A, B, C, ... in the order of the files. */
+  /** The label: A, B, C, ... in file order. */
   readonly letter: string;
-  /** Its number, for colours. */
+  /** The series number, which selects the colour. */
   readonly series: number;
   readonly file: string;
   readonly report: RunReport;
@@ -17,12 +17,12 @@ export interface LabelledComparison {
   readonly report: CompareReport;
 }
 
-/** "A: ecc RS(3,2), 5 nodes, ycsb-a, 64 clients" */
+/** Formats the full name of a run, for example "A: ecc RS(3,2), 5 nodes, ycsb-a, 64 clients". */
 export function runName({ letter, report }: LabelledRun): string {
   return `${letter}: ${describeRun(report)}`;
 }
 
-/** "A: ecc RS(3,2)" */
+/** Formats the short name of a run, for example "A: ecc RS(3,2)". */
 export function shortName({ letter, report: { target } }: LabelledRun): string {
   return `${letter}: ${target.mode}${target.k === undefined ? '' : ` RS(${target.k},${target.m ?? 0})`}`;
 }
@@ -33,7 +33,7 @@ export function describeRun({ target, workload, load }: RunReport): string {
   return `${target.mode}${code}, ${target.nodes} nodes, ${workload.name}, ${how}`;
 }
 
-/** "12.3 s" */
+/** Formats a duration, for example "12.3 s". */
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
 }

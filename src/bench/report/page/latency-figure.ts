@@ -1,4 +1,4 @@
-/** How long requests took, from the median to the longest. */
+/** Plots request latency from the median to the maximum. */
 import { amount } from '../../../base/amounts.js';
 import type { LatencySummary } from '../run-report.js';
 import type { LineChart } from './chart.js';
@@ -6,7 +6,7 @@ import type { Figure } from './figure.js';
 import { runName, type LabelledRun } from './labelled.js';
 
 const MOST_NINES = 5;
-/** What the histograms can tell apart. */
+/** The resolution of the histograms. */
 const LEAST_MS = 0.001;
 
 export function latencyFigure(runs: readonly LabelledRun[]): Figure {
@@ -61,7 +61,7 @@ function chartOf(runs: readonly LabelledRun[]): LineChart {
   };
 }
 
-/** Percentiles that so many requests can tell, and the longest. */
+/** Returns the percentiles that the request count is large enough to support, and the maximum. */
 function pointsOf({ curve, count }: LatencySummary): [percentile: number, ms: number][] {
   return curve
     .filter(([percentile]) => percentile === 100 || count * (1 - percentile / 100) >= 1)

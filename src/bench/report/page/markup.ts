@@ -1,4 +1,7 @@
-/** HTML and SVG as text. What is put into a template is escaped unless it is markup itself, so that nothing of a report can become markup. */
+/**
+ * Builds HTML and SVG as text. Values inserted into a template are escaped unless they are already markup, so report
+ * content cannot inject markup.
+ */
 
 export class Markup {
   readonly text: string;
@@ -7,16 +10,19 @@ export class Markup {
     this.text = text;
   }
 
-  /** For the constant parts of this page only, like its style sheet. */
+  /** Wraps text without escaping it. Use it only for the page's constant parts, such as its style sheet. */
   static trusted(text: string): Markup {
     return new Markup(text);
   }
 }
 
-/** Nothing is put in for undefined. */
+/** A value for a template. Undefined inserts nothing. */
 export type Insert = string | number | Markup | readonly Markup[] | undefined;
 
-/** Tag of templates: the parts are markup, the inserts are escaped. Attributes have to be in double quotes. */
+/**
+ * A template tag that treats the literal parts as markup and escapes the inserted values. Attribute values must be in
+ * double quotes.
+ */
 export function markup(parts: TemplateStringsArray, ...inserts: readonly Insert[]): Markup {
   return Markup.trusted(parts.map((part, i) => part + (i < inserts.length ? textOf(inserts[i]) : '')).join(''));
 }
@@ -38,7 +44,9 @@ const ENTITIES: Readonly<Record<string, string>> = {
   '`': '&#96;',
 };
 
-/** Control characters, which HTML does not allow, and marks that turn the direction of text become U+FFFD. */
+/**
+ * Escapes text for HTML. Control characters, which HTML forbids, and bidirectional control characters become U+FFFD.
+ */
 function escaped(text: string): string {
   return text
     .replace(/[&<>"'`]/g, (character) => ENTITIES[character] ?? '')

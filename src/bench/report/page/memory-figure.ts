@@ -1,11 +1,14 @@
-/** Memory for an entry by what it is for, beside the floor of the code and what full copies would take. */
+/**
+ * Plots the memory per entry by purpose, next to the erasure code's theoretical minimum and the cost of full
+ * replication.
+ */
 import { amount } from '../../../base/amounts.js';
 import type { MemoryFigures } from '../run-report.js';
 import { stacked, type RowChart } from './chart.js';
 import type { Figure } from './figure.js';
 import { runName, shortName, type LabelledRun } from './labelled.js';
 
-/** As the nodes account for them, in the order in which they are stacked; all that is left is `other`. */
+/** The memory classes of the nodes' accounting, in stacking order. `other` is the remainder. */
 const CLASSES = ['live', 'parity', 'tail', 'index', 'dead', 'other'] as const;
 type MemoryClass = (typeof CLASSES)[number];
 
@@ -94,7 +97,10 @@ function each({ entries }: MemoryFigures, bytes: number): number {
   return entries === 0 ? 0 : bytes / entries;
 }
 
-/** Beside other entries of a running cluster a class can have shrunk meanwhile; there is nothing to draw then. */
+/**
+ * Returns the bytes per entry of a class, at least 0. On a running cluster that holds other entries, a class may have
+ * shrunk during the run, and then nothing is drawn.
+ */
 function held(memory: MemoryFigures, name: MemoryClass): number {
   return Math.max(0, each(memory, bytesFor(memory, name)));
 }

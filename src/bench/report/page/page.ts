@@ -1,4 +1,7 @@
-/** Reports as one page of HTML that stands alone: nothing is loaded, and nothing runs but what draws the plots (src/page/report.ts). */
+/**
+ * Renders reports as one self-contained HTML page. It loads nothing and runs only the script that draws the plots
+ * (src/page/report.ts).
+ */
 import { pageFile } from '../../../http/page-file.js';
 import { amount } from '../../../base/amounts.js';
 import type { CompareReport } from '../compare-report.js';
@@ -16,7 +19,7 @@ import { memoryFigure } from './memory-figure.js';
 import { recoveryFigure } from './recovery-figure.js';
 import { throughputFigure } from './throughput-figure.js';
 
-/** Lines of more cannot be told apart, and letters end. */
+/** With more reports the lines become indistinguishable and the letters run out. */
 export const MAX_REPORTS = 16;
 
 export interface ReportFile {
@@ -24,7 +27,7 @@ export interface ReportFile {
   readonly report: BenchReport;
 }
 
-/** @param files at least one, at most MAX_REPORTS. */
+/** @param files Between 1 and MAX_REPORTS reports. */
 export function renderPage(files: readonly ReportFile[]): string {
   const runs: LabelledRun[] = [];
   const comparisons: LabelledComparison[] = [];
@@ -53,7 +56,10 @@ function runFigures(runs: readonly LabelledRun[]): readonly Figure[] {
   return [memoryFigure(runs), latencyFigure(runs), ...runs.map(throughputFigure), ...recoveries, cpuFigure(runs)];
 }
 
-/** What each figure draws, by its id, as JSON in which nothing can end the element that it is in, or turn the direction of text. */
+/**
+ * Serialises each figure's chart, by figure id, as JSON that cannot close its enclosing element or change the text
+ * direction.
+ */
 function dataOf(figures: readonly Figure[]): string {
   const charts = Object.fromEntries(figures.map(({ id, chart }) => [id, chart]));
   const escaped = (sign: string): string => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`;
@@ -62,7 +68,7 @@ function dataOf(figures: readonly Figure[]): string {
     .replace(/[<>&\u2028\u2029]/g, escaped);
 }
 
-/** What weighs most when somebody reads the figures. */
+/** Renders the main caveat for the reader: whether clients and servers shared a machine. */
 function sharedNote(files: readonly ReportFile[]): Markup {
   const shared = files.filter(({ report }) => report.machine.sharedWithNodes).length;
   const which = shared === files.length ? '' : ` in ${shared} of the ${files.length} reports`;

@@ -1,16 +1,16 @@
-/** What was done to which node of one run, and how long it took until all was in its place again. */
+/** Plots the faults injected into each node during one run, and how long full recovery took. */
 import { assertNever } from '../../../base/assert.js';
 import type { FaultRecord, RunReport } from '../run-report.js';
 import type { RowChart } from './chart.js';
 import type { Figure, LegendItem } from './figure.js';
 import { runName, seconds, type LabelledRun } from './labelled.js';
 
-/** A time in which a node was not as it should be. */
+/** An interval during which a node was not healthy. */
 export interface Spell {
   readonly type: SpellType;
   readonly nodeId: string;
   readonly fromMs: number;
-  /** Null: it did not end before the run did. */
+  /** The end of the interval, or null if it outlasted the run. */
   readonly toMs: number | null;
 }
 
@@ -73,7 +73,7 @@ function chartOf(report: RunReport, spells: readonly Spell[]): RowChart {
   };
 }
 
-/** Faults and recoveries, which are moments, as times from one to the other. */
+/** Converts fault and recovery events into intervals. */
 export function spellsOf({ faults, recoveries }: Pick<RunReport, 'faults' | 'recoveries'>): Spell[] {
   const refilling = recoveries.map(({ nodeId, restartedAtMs, wholeAtMs }): Spell => ({
     type: 'refilling',
@@ -97,7 +97,7 @@ export function spellsOf({ faults, recoveries }: Pick<RunReport, 'faults' | 'rec
   return [...others, ...refilling].sort((a, b) => a.fromMs - b.fromMs);
 }
 
-/** Undefined for what ends a spell. */
+/** Returns the kind of interval that a fault begins, or undefined for an event that ends an interval. */
 function beginningOf(
   type: FaultRecord['type'],
 ): { readonly spell: SpellType; readonly endsWith: FaultRecord['type'] } | undefined {

@@ -1,4 +1,4 @@
-/** Answers a second over the time of one run, its faults, and its longest stall. */
+/** Plots the throughput of one run over time, with its faults and its longest stall. */
 import { amount } from '../../../base/amounts.js';
 import type { FaultRecord, RunReport, TimelineWindow } from '../run-report.js';
 import type { LineChart } from './chart.js';
@@ -6,7 +6,7 @@ import type { Figure } from './figure.js';
 import { runName, seconds, type LabelledRun } from './labelled.js';
 
 const FAILED_SERIES = 1;
-/** Rows of a table that anybody reads; longer runs are summed up to so many. */
+/** The largest readable number of table rows. Longer runs are aggregated to this many. */
 const MOST_ROWS = 60;
 
 export function throughputFigure(run: LabelledRun): Figure {
@@ -52,7 +52,7 @@ export function throughputFigure(run: LabelledRun): Figure {
 
 function chartOf(report: RunReport, fails: boolean): LineChart {
   const windows = report.timeline.map((window) => ({ ...window, lengthMs: lengthOf(report, window) }));
-  /** A step for each window: within one nothing is known. */
+  /** Draws one step per window, because there is no data within a window. */
   const steps = (countOf: (window: TimelineWindow) => number): (readonly [number, number])[] =>
     windows.flatMap((window) => {
       const { atMs, lengthMs } = window;
@@ -77,7 +77,7 @@ interface Row {
   readonly answered: number;
   readonly failed: number;
   readonly maxMs: number;
-  /** Percentiles cannot be summed up. */
+  /** Percentiles cannot be summed. */
   readonly p50Ms: number | undefined;
   readonly p99Ms: number | undefined;
 }
@@ -102,7 +102,7 @@ function summedUp(report: RunReport): Row[] {
   return rows;
 }
 
-/** The last window may be shorter. */
+/** Returns the length of a window. The last window may be shorter than the others. */
 function lengthOf({ windowMs, durationMs }: RunReport, { atMs }: TimelineWindow): number {
   return Math.max(0, Math.min(windowMs, durationMs - atMs));
 }

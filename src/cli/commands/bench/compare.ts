@@ -105,7 +105,7 @@ export default class BenchCompare extends BaseCommand {
     return report;
   }
 
-  /** What was named has to be there; what was not is left out, and said so. */
+  /** Systems that were named explicitly must be installed. Other missing systems are skipped with a notice. */
   private async installed(only: string | undefined): Promise<SystemName[]> {
     const { notInstalled } = await import('../../../bench/compare/compare.js');
     const wanted = only === undefined ? [...SYSTEMS] : parseSystems(only);

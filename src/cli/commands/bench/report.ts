@@ -58,7 +58,7 @@ export default class BenchReport extends BaseCommand {
   }
 }
 
-/** Nobody has asked for the page of an earlier report to be replaced. */
+/** Returns an unused output name, so that an earlier report's page is not overwritten unless requested. */
 function freeOutput(): string {
   for (let number = 2; existsSync(DEFAULT_OUTPUT) && number < MAX_OUTPUTS; number++) {
     const name = DEFAULT_OUTPUT.replace('.', `-${number}.`);

@@ -122,7 +122,7 @@ export default class BenchRun extends BaseCommand {
     return report;
   }
 
-  /** Undefined for a running cluster. */
+  /** Returns undefined if the benchmark targets a running cluster. */
   private shapeOf(flags: {
     readonly spawn?: string | undefined;
     readonly nodes?: number | undefined;
@@ -156,7 +156,7 @@ export default class BenchRun extends BaseCommand {
     );
   }
 
-  /** The parts that carry it out are loaded when they are needed: `dcache kv get` does without. */
+  /** Loads the benchmark modules lazily, so that `dcache kv get` does not pay for them. */
   private async measure(
     shape: ClusterShape | undefined,
     endpoints: readonly string[],
@@ -199,7 +199,7 @@ export default class BenchRun extends BaseCommand {
   }
 }
 
-/** The bar of the phase that a run is in, on a terminal; elsewhere only lines for what happens. */
+/** Shows a progress bar for the run's current phase on a terminal. Otherwise it prints only one line per event. */
 class PhaseProgress {
   private readonly shown: boolean;
   private readonly start: (total: number) => Progress;

@@ -99,7 +99,7 @@ export default class ClusterRecover extends BaseCommand {
     return { event: 'result', verdict, missing, summary: sentence, elapsedMs };
   }
 
-  /** One event a line, the last one as well. */
+  /** Writes one event per line, including the final result. */
   protected override logJson(json: unknown): void {
     process.stdout.write(`${JSON.stringify(json)}\n`);
   }
@@ -138,7 +138,7 @@ export default class ClusterRecover extends BaseCommand {
     return report;
   }
 
-  /** Lets those in again that were taken out for good, and whose places nobody has. */
+  /** Readmits nodes that were permanently removed and whose shard positions no other node has taken. */
   private async readmit(flags: Connection, asked: readonly string[], report: ClusterReport): Promise<void> {
     for (const node of removedHolders(report).filter((nodeId) => asked.includes(nodeId))) {
       await askCluster(flags, (address, timeoutMs, dialer) => addNode(address, node, timeoutMs, dialer));

@@ -47,7 +47,7 @@ export default class ClusterRemove extends BaseCommand {
     return { node, removed: true, partitionsHandedOver: led, spare, placesTakenBy };
   }
 
-  /** What it holds may take longer to move than one request may take: the removal goes on, and is asked for again. */
+  /** Moving the node's data may outlast a request timeout. The removal then continues, and the request is repeated. */
   private async untilRemoved(
     flags: Connection,
     node: string,
@@ -70,7 +70,7 @@ export default class ClusterRemove extends BaseCommand {
   }
 }
 
-/** What is known already while nobody tells more: a removal does not fail for that. */
+/** Returns the latest report, or `known` if none is available, so that a removal does not fail for lack of a report. */
 async function newestOf(source: ReportSource, known: ClusterReport): Promise<ClusterReport> {
   try {
     const report = await source.fetch();
@@ -85,7 +85,7 @@ function isMember({ nodes }: ClusterReport, node: string): boolean {
   return nodes.some(({ nodeId }) => nodeId === node);
 }
 
-/** Says another thing as long as something moves. */
+/** Returns a string that keeps changing while the removal makes progress. */
 function progressOf(report: ClusterReport, node: string): string {
   const sent = report.nodes
     .flatMap(({ ecc }) => ecc?.transfers ?? [])

@@ -7,7 +7,7 @@ import { reportSource } from '../../report-source.js';
 import { restartOne, restartOrder, type RestartEvent } from '../../nodes/rolling-restart.js';
 import { presentTime } from '../../../base/amounts.js';
 
-/** Of the bar of one node. */
+/** The total of one node's progress bar. */
 const PERCENT = 100;
 
 export default class ClusterRestart extends BaseCommand {
@@ -35,7 +35,7 @@ export default class ClusterRestart extends BaseCommand {
   };
 
   private startBar: (total: number) => Progress = () => SILENT;
-  /** Undefined while lines are written. */
+  /** Undefined while output is written as plain lines. */
   private bar: Progress | undefined;
   private showsBar = false;
 
@@ -65,7 +65,7 @@ export default class ClusterRestart extends BaseCommand {
     return { event: 'done', restarted, elapsedMs };
   }
 
-  /** One event a line, the last one as well. */
+  /** Writes one event per line, including the final result. */
   protected override logJson(json: unknown): void {
     process.stdout.write(`${JSON.stringify(json)}\n`);
   }
@@ -85,7 +85,7 @@ export default class ClusterRestart extends BaseCommand {
   }
 }
 
-/** Where a node is on its way, by how long the parts of it take. */
+/** Returns the progress of a node's restart, with each stage weighted by its duration. */
 function percentOf(event: RestartEvent): number {
   switch (event.event) {
     case 'waiting':

@@ -9,7 +9,7 @@ import { fetchReport } from '../../report-source.js';
 import { startProgress } from '../../output/progress.js';
 import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../tables/scrub-table.js';
 
-/** The bar shows parts of this. */
+/** The total of the progress bar. */
 const WHOLE = 1_000;
 
 export default class ClusterScrub extends BaseCommand {
@@ -65,7 +65,7 @@ export default class ClusterScrub extends BaseCommand {
     return { event: 'result', ...total, nodes: scrubbed };
   }
 
-  /** With --json everything is an event on a line, the result as well. */
+  /** With --json, writes one event per line, including the result. */
   protected override logJson(json: unknown): void {
     process.stdout.write(`${JSON.stringify(json)}\n`);
   }

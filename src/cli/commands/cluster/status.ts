@@ -11,7 +11,7 @@ import { statusTable } from '../../tables/status-table.js';
 import { handleInterrupt } from '../../../system/stop-signals.js';
 
 const WATCH_MS = 1_000;
-/** Clears the screen and puts the cursor in its corner. */
+/** Clears the screen and moves the cursor to the top left. */
 const CLEAR = '\u001b[2J\u001b[H';
 
 export default class ClusterStatus extends BaseCommand {
@@ -44,7 +44,7 @@ export default class ClusterStatus extends BaseCommand {
     return toJson(report);
   }
 
-  /** Until Ctrl-C, or until nobody reads it. A cluster that does not answer is part of the show. */
+  /** Runs until Ctrl-C or until stdout is closed. An unreachable cluster is displayed and is not an error. */
   private async watch(source: ReportSource, inWords: (report: ClusterReport) => string): Promise<undefined> {
     handleInterrupt(() => process.exit(0));
     while (!isStdoutClosed()) {

@@ -8,7 +8,7 @@ import { patternHint, prefixArg } from '../../flags/kv-flags.js';
 import { startProgress } from '../../output/progress.js';
 import { confirmWithOperator } from '../../recover/accept-loss.js';
 
-/** Keys that are deleted together. */
+/** The number of keys deleted per batch. */
 const BATCH_KEYS = 1_000;
 
 export default class KvClear extends BaseCommand {
@@ -62,7 +62,7 @@ async function countKeys(client: DcacheClient<Buffer>, prefix: string | Buffer):
   return count;
 }
 
-/** At once; key by key for who may use some of them only. */
+/** Deletes all keys with one flush, or key by key for a user who may access only some of them. */
 async function deleteAll(client: DcacheClient<Buffer>, eachKey: () => Promise<number>): Promise<number> {
   try {
     return await client.flush();

@@ -10,7 +10,7 @@ import { isStdoutClosed, writeStdout } from '../../output/output.js';
 import { startProgress } from '../../output/progress.js';
 import { writeJsonLine } from '../../records/record.js';
 
-/** Lines are written when there are so many of them. */
+/** Buffered lines are written once they reach this many characters. */
 const WRITE_CHARACTERS = 64 * 1024;
 
 export default class KvDump extends BaseCommand {
@@ -65,7 +65,10 @@ export default class KvDump extends BaseCommand {
   }
 }
 
-/** Ends early when nobody reads stdout any more, as in `| head`. @returns how many items were written */
+/**
+ * Writes the items as JSON lines. Stops early if stdout is closed, as with `| head`.
+ * @returns The number of items written.
+ */
 async function dump(
   items: AsyncIterable<ItemOrHash>,
   file: OutputFile | undefined,

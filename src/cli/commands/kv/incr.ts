@@ -6,7 +6,7 @@ import { keyArg, parseInteger } from '../../flags/kv-flags.js';
 
 const MAX_SHOWN_BYTES = 40;
 
-/** What the value is instead: a line end behind a number is not seen otherwise. */
+/** Builds an error that shows the non-numeric value, since a trailing newline after a number is otherwise invisible. */
 function notNumber(error: unknown, value: Buffer | undefined, isWhole: boolean): DcacheError | undefined {
   const isRefused = error instanceof DcacheError && error.code === 'INVALID_ARGUMENT';
   if (!isRefused || value === undefined || (isWhole ? /^-?\d+$/ : /^-?\d+(?:\.\d+)?$/).test(value.toString('latin1')))

@@ -103,7 +103,7 @@ interface LoadedFile {
   readonly size: number | undefined;
 }
 
-/** One file after the other. */
+/** Reads the files in sequence and yields their records in batches. */
 async function* batchesOf(
   files: readonly LoadedFile[],
   how: { readonly format: RecordFormat | undefined; readonly encoding: string | undefined },
@@ -121,7 +121,10 @@ async function* batchesOf(
   }
 }
 
-/** Rejects with INVALID_ARGUMENT before keys are set in databases that some of the nodes do not know. */
+/**
+ * Passes batches through, but rejects with INVALID_ARGUMENT before any key is set in a database that some nodes do not
+ * support.
+ */
 async function* knownDatabases(batches: AsyncIterable<RecordBatch>, flags: Connection): AsyncGenerator<RecordBatch> {
   let isKnown = false;
   for await (const batch of batches) {
@@ -137,7 +140,10 @@ const NOT_YET =
   'these need release 0.3.0 on all nodes. `dcache cluster status` lists the older nodes; to load only ' +
   'database 0 of a Redis, append /0 to its address';
 
-/** Throws INVALID_ARGUMENT where it is the cluster that is to be loaded: what others write meanwhile would be undone. */
+/**
+ * Opens the source Redis. Throws INVALID_ARGUMENT if it is the target cluster itself, since the copy would undo
+ * concurrent writes.
+ */
 async function openOther(address: RedisAddress, flags: Connection): Promise<RedisSource> {
   const source = await RedisSource.open(address, parseDuration('timeout', flags.timeout));
   try {
@@ -162,7 +168,10 @@ function checkEncoding(name: string): string {
   );
 }
 
-/** In bytes, undefined for stdin. Throws INVALID_ARGUMENT for a file that is not there, before others are loaded. */
+/**
+ * Returns the file size in bytes, or undefined for stdin. Throws INVALID_ARGUMENT for a missing file, before any other
+ * file is loaded.
+ */
 async function sizeOf(path: string): Promise<number | undefined> {
   if (path === '-') return undefined;
   try {

@@ -14,15 +14,15 @@ import { programName } from '../../hints/program.js';
 import { type FileContent, replaceFiles } from '../../output/output-file.js';
 
 const DAY_MS = 86_400_000;
-/** Clocks differ. */
+/** Certificates are backdated by this much to allow for clock skew. */
 const EARLIER_MS = 3_600_000;
 const AUTHORITY = 'ca';
 const AUTHORITY_DAYS = 3_650;
-/** Whoever works on the machine of a node reaches it so. */
+/** The hosts by which a node is reached from its own machine. */
 const LOCAL_HOSTS = ['localhost', '127.0.0.1', '::1'];
 const HOST = /^(?:\*\.)?[A-Za-z0-9_](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$/;
 
-/** Somebody who gets a certificate. */
+/** A node or client that gets a certificate. */
 interface Holder {
   readonly name: string;
   readonly hosts: readonly string[];
@@ -112,14 +112,14 @@ export default class TlsInit extends BaseCommand {
   }
 }
 
-/** Throws INVALID_ARGUMENT where its certificate would be written over that of the authority, or somebody's key. */
+/** Throws INVALID_ARGUMENT if a certificate with this name would overwrite the CA certificate or a key file. */
 function checkFile(name: string): void {
   if (name !== AUTHORITY && !name.endsWith('-key')) return;
   const why = `${name}.pem is reserved for ${name === AUTHORITY ? 'the CA' : 'a key'}`;
   throw new DcacheError('INVALID_ARGUMENT', `"${name}" cannot have a certificate, since ${why}: choose another name`);
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Parses a node name with its hosts. Throws INVALID_ARGUMENT. */
 function nodeOf(text: string): Holder {
   const [name = '', hosts = '', ...rest] = text.split('=');
   if (!isNodeId(name) || rest.length > 0) {
@@ -137,7 +137,7 @@ function nodeOf(text: string): Holder {
   return { name, hosts: [...new Set([...given, ...LOCAL_HOSTS])], isNode: true };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Validates a client name. Throws INVALID_ARGUMENT. */
 function clientOf(name: string): Holder {
   if (!/^[A-Za-z0-9_][A-Za-z0-9._@-]*$/.test(name)) {
     throw new DcacheError('INVALID_ARGUMENT', `"${name}" is not a valid client name: use letters, digits and . _ @ -`);
@@ -162,7 +162,7 @@ function holdersIn(dir: string): readonly Holder[] {
     });
 }
 
-/** Throws INVALID_ARGUMENT: without its key an authority signs nothing. */
+/** Reads the CA. Throws INVALID_ARGUMENT if its key is missing, since it cannot sign without one. */
 function readAuthority(dir: string): CertificateAndKey {
   const [cert, key] = [join(dir, `${AUTHORITY}.pem`), join(dir, `${AUTHORITY}-key.pem`)];
   if (!existsSync(key)) throw new DcacheError('INVALID_ARGUMENT', `the private key of the CA is missing: ${key}`);
@@ -174,7 +174,10 @@ function validFor(days: number): Validity {
   return { from: new Date(nowMs - EARLIER_MS), to: new Date(nowMs + days * DAY_MS) };
 }
 
-/** A node that reads the two files while they are being replaced waits until they match. */
+/**
+ * Returns the key file and the certificate file. A node that reads them while they are being replaced waits until they
+ * match.
+ */
 function filesOf(dir: string, name: string, { cert, key }: CertificateAndKey): FileContent[] {
   return [
     { path: join(dir, `${name}-key.pem`), content: key, mode: 0o600 },

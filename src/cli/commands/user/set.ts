@@ -107,7 +107,10 @@ export default class UserSet extends BaseCommand {
   }
 }
 
-/** A node of an earlier release passes over what it does not know, and says that all is done. */
+/**
+ * Verifies that the channels were stored, because a node of an earlier release ignores unknown fields and reports
+ * success.
+ */
 function requireChannels(name: string, users: readonly UserReport[]): void {
   if (users.find((user) => user.name === name)?.channels !== undefined) return;
   throw new DcacheError(

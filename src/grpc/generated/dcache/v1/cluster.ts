@@ -4,15 +4,15 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
-/** The administration of a cluster, on the client port of every node. */
+/** The cluster administration API, served on the client port of every node. */
 
 export interface FindScriptRequest {
-  /** SHA-1 in hexadecimal digits, lower case. */
+  /** The SHA-1 digest in lower-case hexadecimal. */
   digest: string;
 }
 
 export interface FindScriptResponse {
-  /** Left out: the node does not know it. */
+  /** Absent if the node does not have the script. */
   text?: Uint8Array | undefined;
 }
 
@@ -22,17 +22,23 @@ export interface StatusRequest {
 export interface StatusResponse {
   clusterId: string;
   mode: string;
-  /** Number of nodes that must be up for the cluster to serve. */
+  /** The number of nodes that must be up for the cluster to serve. */
   needed: number;
   up: number;
   nodes: NodeStatusResponse[];
-  /** ecc mode: the newest map that the nodes which are up have applied. */
+  /** In ecc mode, the newest map that any running node has applied. */
   map:
     | MapResponse
     | undefined;
-  /** Of the forms that the nodes write. It rises by itself when all members run a release that knows the next one. */
+  /**
+   * The version of the formats that the nodes write. It rises automatically once all members run a release that
+   * supports the next version.
+   */
   clusterVersion: number;
-  /** Members that keep it from rising: their release is older, or they have not been seen since it was asked for. */
+  /**
+   * The members that keep the cluster version from rising, because they run an older release or have not been seen
+   * since the rise was requested.
+   */
   heldBackBy: string[];
 }
 
@@ -42,63 +48,81 @@ export interface NodeStatusRequest {
 export interface NodeStatusResponse {
   nodeId: string;
   raftId: number;
-  /** Whether the node answered. If not, only the ids and addresses are filled in. */
+  /** Whether the node responded. If not, only the ids and addresses are set. */
   up: boolean;
   pid: number;
   clientAddress: string;
   controlAddress: string;
   httpAddress: string;
-  /** leader, follower, candidate, pre-candidate, learner, joining, starting or down. */
+  /** One of leader, follower, candidate, pre-candidate, learner, joining, starting or down. */
   role: string;
   term: number;
   commit: number;
   applied: number;
   keys: number;
-  /** Bytes that the store holds. */
+  /** The number of bytes that the store holds. */
   bytes: number;
   uptimeMs: number;
-  /** Node id of the leader that this node follows; empty if it knows none. */
+  /** The node id of the leader that this node follows; empty if it knows of none. */
   leader: string;
   version: string;
   clusterId: string;
   mode: string;
-  /** Why the node does not serve; empty if it does. */
+  /** The reason why the node is not serving; empty if it is. */
   notServing: string;
-  /** Number of nodes that the cluster has or is to have, needed for service, and reachable from this node, itself included. */
+  /**
+   * The current or planned number of nodes, the number needed to serve, and the number reachable from this node,
+   * including itself.
+   */
   clusterSize: number;
   needed: number;
   reachable: number;
-  /** The parts of `bytes`, by what they are held for: live and dead values, index, and others that depend on the mode. */
+  /** The breakdown of `bytes` by purpose: live values, dead values, index, and other categories that depend on the mode. */
   bytesFor: { [key: string]: number };
-  /** Only in ecc mode. */
+  /** Set only in ecc mode. */
   ecc:
     | EccStatus
     | undefined;
-  /** Whether somebody starts the node again when it is asked to restart. */
+  /** Whether a supervisor starts the node again when it is asked to restart. */
   supervised: boolean;
-  /** Where Redis clients connect; empty where they cannot. */
+  /** The address for Redis clients; empty if the Redis port is disabled. */
   redisAddress: string;
-  /** ecc mode: the memory cap of the node, what writes may still take under it, and what is held back from them; 0 without a cap. */
+  /**
+   * In ecc mode, the node's memory limit, the memory still available to writes, and the reserve withheld from them. All
+   * are 0 without a limit.
+   */
   capBytes: number;
   freeBytes: number;
   reserveBytes: number;
-  /** Snapshots that the node sends to followers. */
+  /** The snapshots that the node is sending to followers. */
   snapshots: SnapshotStatus[];
-  /** Values that the node has compressed since it was started: their length, what is stored of them, and how long that took. */
+  /**
+   * Totals for the values that the node has compressed since it started: their original size, their stored size, and
+   * the time spent.
+   */
   packedRawBytes: number;
   packedStoredBytes: number;
   packingMs: number;
-  /** How long it takes to answer the node that was asked for the cluster, lately; 0 of that one itself. */
+  /** The recent round-trip time from the node that was queried for the cluster status; 0 for that node itself. */
   answerMs: number;
-  /** Starts the node again, on its machine, in any folder. Of one that is down what it has said last; empty where nobody knows. */
+  /**
+   * The command that starts the node again on its machine, from any directory. For a node that is down, it is the
+   * command last reported; empty if unknown.
+   */
   startCommand: string;
-  /** The quickest answer to the node that was asked for the cluster, of those of the last minute; 0 unless it has asked for so long. */
+  /**
+   * The shortest round-trip time in the last minute from the node that was queried for the cluster status; 0 until that
+   * node has been measuring for a minute.
+   */
   leastAnswerMs: number;
-  /** Resident memory of the node's process, `bytes` included. Absent if the node is down, or if it or the node that was asked runs an earlier release. */
+  /**
+   * The resident memory of the node's process, including `bytes`. Absent if the node is down, or if it or the queried
+   * node runs an earlier release.
+   */
   residentBytes?:
     | number
     | undefined;
-  /** Absent if the port is closed, if the node is down, or if it or the node that was asked runs an earlier release. */
+  /** Absent if the Sentinel port is disabled, if the node is down, or if it or the queried node runs an earlier release. */
   sentinel?: SentinelPort | undefined;
 }
 
@@ -112,7 +136,7 @@ export interface SentinelPort {
   masterName: string;
 }
 
-/** A snapshot on its way to a follower. */
+/** A snapshot being sent to a follower. */
 export interface SnapshotStatus {
   nodeId: string;
   totalBytes: number;
@@ -121,51 +145,57 @@ export interface SnapshotStatus {
 }
 
 export interface EccStatus {
-  /** Random number of this process life; a map names members by node id and incarnation. */
+  /** A random number that identifies this run of the process. A map names members by node id and incarnation. */
   incarnation: number;
-  /** Raft index up to which the node has applied the map. */
+  /** The Raft index up to which the node has applied the map. */
   mapIndex: number;
-  /** Time left of the lease under which the node answers; 0: it has none. */
+  /** The remaining time of the lease under which the node serves, or 0 if it has none. */
   leaseLeftMs: number;
-  /** Data and parity positions of a group that the node was started with. */
+  /** The numbers of data and parity positions per group that the node was started with. */
   k: number;
   m: number;
-  /** How far the learners are that the node feeds as primary. */
+  /** The progress of the learners that the node is resyncing as primary. */
   transfers: TransferStatus[];
-  /** Bytes of segments that the node, being out of a group, keeps so that they need not be sent to it again. */
+  /** The bytes of segments that the node keeps while it is out of a group, so that they need not be sent to it again. */
   candidateBytes: number;
-  /** Groups that have lost more than the code can bear, as the leader has told the node last. */
+  /** The groups that have lost more than the erasure code tolerates, as last reported to the node by the leader. */
   lostGroups: number[];
-  /** The node's memory cap could not hold its part: time until it tries to refill again; 0: it does not wait. */
+  /** The time until the node retries a resync after its data did not fit its memory limit, or 0 if it is not waiting. */
   refillPauseMs: number;
-  /** Places in groups that the node has room for under its memory cap, those that it holds included; 0 from a node of release 0.1.0. */
+  /** The number of shard positions that fit the node's memory limit, including those it holds; 0 from release 0.1.0. */
   mostPlaces: number;
-  /** What fails together with the node: that of --zone, or its machine; empty from a node of release 0.1.0. */
+  /** The node's failure domain: the value of --zone, or else its machine. Empty from release 0.1.0. */
   zone: string;
-  /** Left out by a node of a release before 0.3.0, which writes nothing. */
+  /** Absent from releases before 0.3.0, which do not persist values. */
   persistence: PersistenceStatus | undefined;
 }
 
 export interface PersistenceStatus {
-  /** "off", "stop", "everysec" or "always" */
+  /** One of "off", "stop", "everysec" or "always". */
   persist: string;
-  /** On its disk: its memory cap or, without one, what it holds; more with a journal, 0 with "off". */
+  /**
+   * The disk space that the node needs: its memory limit or, without one, the size of its data. It is higher with a
+   * journal, and 0 with "off".
+   */
   neededBytes: number;
   freeBytes: number;
-  /** With "everysec" and "always": groups that it is in sync in, and that are not on its disk yet. */
+  /** With "everysec" and "always", the number of groups in which the node is in sync but that are not on its disk yet. */
   unsavedGroups: number;
-  /** Why it cannot write to its disk; empty while it can. */
+  /** The reason why the node cannot write to its disk; empty while it can. */
   failure: string;
 }
 
-/** Bytes of sealed segments of one partition, for one learner. */
+/** The progress of one partition's transfer to one learner, in bytes of sealed segments. */
 export interface TransferStatus {
   group: number;
   position: number;
-  /** The learner. */
+  /** The node id of the learner. */
   nodeId: string;
   incarnation: number;
-  /** All that were sealed when the transfer began; those that it has by now; of these, those that it had from before. */
+  /**
+   * The bytes that were sealed when the transfer began, those that the learner has by now, and the part of those that
+   * it already had.
+   */
   totalBytes: number;
   doneBytes: number;
   keptBytes: number;
@@ -173,12 +203,12 @@ export interface TransferStatus {
 }
 
 export interface ActivityRequest {
-  /** Only samples that ended in the last so many milliseconds; 0: all there are. */
+  /** Returns only the samples that ended within this many milliseconds; 0 returns all samples. */
   withinMs: number;
 }
 
 export interface ActivityResponse {
-  /** Those that answered, by name. */
+  /** The nodes that responded, sorted by name. */
   nodes: NodeActivityResponse[];
 }
 
@@ -188,63 +218,66 @@ export interface NodeActivityRequest {
 
 export interface NodeActivityResponse {
   nodeId: string;
-  /** When it answered, by the clock that all its other times are of, in ms since 1970. That of the asked node for all nodes of an ActivityResponse. */
+  /**
+   * The time of the response in ms since the Unix epoch, on the clock that all other times in this message use. In an
+   * ActivityResponse, that is the queried node's clock for all nodes.
+   */
   nowMs: number;
-  /** Of a few seconds each, the oldest first; those that are older than an hour of some minutes. */
+  /** The samples, oldest first. Each covers a few seconds, or several minutes if it is older than an hour. */
   samples: ActivitySample[];
-  /** Requests that took long, the newest first. */
+  /** The slow requests, newest first. */
   slow: SlowRequest[];
-  /** Keys that got the most requests lately, the busiest first. Only those that whoever asks may read, like those of the other lists. */
+  /** The recent hot keys, hottest first. Like the other lists, it includes only keys that the caller may read. */
   busiest: BusyKey[];
-  /** Of the values that the node leads, as far as it has come across them, the largest first. */
+  /** The largest values found so far among those for which the node is primary, largest first. */
   largest: LargeValue[];
-  /** Who is connected to the node; other nodes are not counted. */
+  /** The clients connected to the node, excluding other nodes. */
   clients: ConnectedClients[];
-  /** What has happened to the cluster lately, as the node has seen it, the newest first. */
+  /** The recent cluster events as the node observed them, newest first. */
   events: ClusterEvent[];
 }
 
-/** Connections of one kind from one machine by one user. */
+/** The connections that share a protocol, a source machine and a user. */
 export interface ConnectedClients {
-  /** The address of the machine. */
+  /** The address of the client's machine. */
   from: string;
-  /** gRPC, Redis or Redis Cluster. */
+  /** One of gRPC, Redis or Redis Cluster. */
   protocol: string;
-  /** Empty where nobody is asked who he is. */
+  /** Empty if authentication is not required. */
   user: string;
   connections: number;
-  /** Of these, those that listen to channels. */
+  /** The number of these connections that subscribe to channels. */
   listening: number;
 }
 
 export interface ClusterEvent {
-  /** In ms since 1970. */
+  /** The time in ms since the Unix epoch. */
   atMs: number;
   text: string;
 }
 
-/** Requests are those that clients have sent to the node, whoever carried them out. */
+/** One sampling interval. It counts the requests that clients sent to the node, regardless of which node executed them. */
 export interface ActivitySample {
-  /** In ms since 1970. */
+  /** The end of the interval in ms since the Unix epoch. */
   endMs: number;
   lengthMs: number;
   reads: number;
   writes: number;
-  /** Of the gets. */
+  /** The hits and misses of get requests. */
   hits: number;
   misses: number;
-  /** For what is not the client's fault. */
+  /** The number of failures that were not the client's fault. */
   failures: number;
-  /** How many took how long. Bucket 2i begins at 2^i microseconds, bucket 2i + 1 at 1.5 times that. */
+  /** The latency histogram. Bucket 2i starts at 2^i microseconds, and bucket 2i + 1 at 1.5 times that. */
   latencies: number[];
-  /** Values ended to make room. */
+  /** The number of values evicted to free memory. */
   evictions: number;
-  /** How late the main thread of the node was at most. */
+  /** The maximum event-loop lag of the node's main thread. */
   lateMs: number;
-  /** At its end: keys, as in NodeStatusResponse, and what the node held for data. */
+  /** The number of keys, as in NodeStatusResponse, and the memory held for data, both at the end of the sample. */
   keys: number;
   bytes: number;
-  /** Resident memory at the end of the sample, as in NodeStatusResponse. */
+  /** The resident memory at the end of the sample, as in NodeStatusResponse. */
   residentBytes?: number | undefined;
 }
 
@@ -254,7 +287,7 @@ export interface SlowRequest {
   ms: number;
   type: string;
   key: Uint8Array;
-  /** OK, or the code that it failed with. */
+  /** OK, or the error code. */
   code: string;
   /** The address of the client. */
   from: string;
@@ -274,10 +307,10 @@ export interface MapRequest {
 }
 
 export interface MapResponse {
-  /** Data and parity positions of a group; 0 until the groups have been created. */
+  /** The numbers of data and parity positions per group; 0 until the groups have been created. */
   k: number;
   m: number;
-  /** Raft index up to which the map has been applied. */
+  /** The Raft index up to which the map has been applied. */
   mapIndex: number;
   /** Empty in raft mode, and until the groups have been created. */
   groups: MapGroup[];
@@ -287,25 +320,28 @@ export interface MapGroup {
   id: number;
   epoch: number;
   lossGeneration: number;
-  /** k data positions, then m parity positions. */
+  /** The k data positions, followed by the m parity positions. */
   positions: MapPosition[];
-  /** none, began-empty (all processes that held the data were gone), declared (data were given up) or undone (the last second before a power cut is gone): until it is acknowledged. */
+  /**
+   * The unacknowledged loss: none, began-empty (all processes that held the data were gone), declared (data was given
+   * up) or undone (the last second before a power failure was lost).
+   */
   loss: string;
 }
 
 export interface MapPosition {
   position: number;
-  /** data or parity */
+  /** Either data or parity. */
   role: string;
-  /** Node id. */
+  /** The node id of the holder. */
   holder: string;
-  /** in-sync, joining or out. */
+  /** One of in-sync, joining or out. */
   state: string;
-  /** Of the process life that is in sync or joining; 0 when out. */
+  /** The incarnation that is in sync or joining; 0 when the state is out. */
   incarnation: number;
   /**
-   * Node id of the partition's primary: the holder, or the parity holder that acts for it. Empty at parity positions, and while
-   * nobody leads.
+   * The node id of the partition's primary, which is the holder or the parity holder acting for it. Empty at parity
+   * positions and while there is no primary.
    */
   primary: string;
 }
@@ -332,17 +368,20 @@ export interface RestartNodeResponse {
 }
 
 export interface StopClusterRequest {
-  /** From the node that tells the others: only the asked one stops, if it is of this cluster. */
+  /**
+   * Set by the node that forwards the request. Only the receiving node then stops, and only if it belongs to this
+   * cluster.
+   */
   clusterId: string;
 }
 
 export interface StopClusterResponse {
-  /** Nodes that have not accepted: they are down, or still run. */
+  /** The nodes that did not accept the request. They are either down or still running. */
   unreached: string[];
 }
 
 export interface SetPersistRequest {
-  /** "off", "stop", "everysec" or "always" */
+  /** One of "off", "stop", "everysec" or "always". */
   persist: string;
 }
 
@@ -350,9 +389,9 @@ export interface SetPersistResponse {
 }
 
 export interface AcceptLossRequest {
-  /** Only tells what would be lost. */
+  /** If set, only reports what would be lost. */
   dryRun: boolean;
-  /** The groups and epochs that a dry run has told: refused when things have changed since. */
+  /** The groups and epochs returned by a dry run. The request is rejected if they have changed since. */
   losses: GroupName[];
 }
 
@@ -362,20 +401,23 @@ export interface GroupName {
 }
 
 export interface AcceptLossResponse {
-  /** One for each lost group; of a dry run only. */
+  /** One entry per lost group, returned only by a dry run. */
   losses: GroupLoss[];
 }
 
 export interface GroupLoss {
   group: number;
   epoch: number;
-  /** Node ids of members that cannot come back with what they held, of those that do not answer, and of those that stay. */
+  /**
+   * The node ids of the members that cannot return with their data, of those that do not respond, and of those that
+   * remain.
+   */
   over: string[];
   silent: string[];
   survivors: string[];
-  /** By data position: kept, decoded (as far as the survivors can) or emptied. */
+  /** The fate of each data position: kept, decoded (as far as the survivors can) or emptied. */
   fates: string[];
-  /** Nodes that have to be up before the loss can be declared, and are not. */
+  /** The nodes that are down but must be up before the loss can be declared. */
   missing: string[];
 }
 
@@ -389,45 +431,51 @@ export interface ScrubRequest {
 }
 
 export interface ScrubResponse {
-  /** Stripes of which the node held something when the scrub began, and how many of them are done. */
+  /** The number of stripes of which the node held data when the scrub began, and how many of them are done. */
   stripes: number;
   stripesDone: number;
-  /** Segments and parity shards that were looked at, and bytes read for it. */
+  /** The number of segments and parity shards examined, and the bytes read to do so. */
   shards: number;
   bytes: number;
-  /** Of the shards: those that were wrong and are right now, are wrong or missing still, or could not be checked. */
+  /** The numbers of shards that were repaired, that are still corrupt or missing, and that could not be checked. */
   mended: number;
   unmended: number;
   unchecked: number;
-  /** Nothing follows. */
+  /** Set in the last message of the stream. */
   done: boolean;
 }
 
 export interface SetUserRequest {
   name: string;
-  /** read, write or admin: each may do what the ones before may, too. A new user needs one. */
+  /** One of read, write or admin; each role includes the ones before it. Required for a new user. */
   role?: string | undefined;
   keys?: UserKeys | undefined;
   password:
     | //
-    /** Takes the place of those that the user has. */
+    /** Replaces all of the user's passwords. */
     { $case: "newPassword"; value: string }
     | //
-    /** Goes beside them, so that programs can change theirs one after the other. */
+    /** Adds a password to the existing ones, so that clients can switch to it one at a time. */
     { $case: "addedPassword"; value: string }
     | //
-    /** The user has none: only a certificate shows who he is. Whoever names no user is the user `default` then. */
+    /**
+     * Removes all passwords, so that only a certificate authenticates the user. If the user is `default`, clients that
+     * name no user are then authenticated as it.
+     */
     { $case: "noPassword"; value: NoPassword }
     | undefined;
   channels?: UserChannels | undefined;
 }
 
-/** The keys that a user may read and write: those with one of these prefixes; without any, all. */
+/** The keys that a user may read and write: those with one of these prefixes, or all keys if there are no prefixes. */
 export interface UserKeys {
   prefixes: Uint8Array[];
 }
 
-/** The channels that a user may listen to and publish on; without any, those whose names begin as his keys do. */
+/**
+ * The channels that a user may subscribe and publish to. If there are no patterns, the user's key prefixes apply to
+ * channel names.
+ */
 export interface UserChannels {
   patterns: Uint8Array[];
 }
@@ -454,15 +502,15 @@ export interface ListUsersResponse {
 
 export interface UserStatus {
   name: string;
-  /** read, write or admin. */
+  /** One of read, write or admin. */
   role: string;
-  /** Of the keys that the user may read and write; none: all keys. */
+  /** The prefixes of the keys that the user may read and write; empty for all keys. */
   prefixes: Uint8Array[];
-  /** How many passwords are right. */
+  /** The number of valid passwords. */
   passwords: number;
-  /** Whoever names no user is this one. */
+  /** Whether clients that name no user are authenticated as this user. */
   needsNoPassword: boolean;
-  /** As UserChannels has them. */
+  /** The channel patterns, as in UserChannels. */
   channels: Uint8Array[];
 }
 
@@ -4460,7 +4508,10 @@ export const ClusterDefinition = {
   name: "Cluster",
   fullName: "dcache.v1.Cluster",
   methods: {
-    /** The whole cluster as the asked node sees it; it asks the other nodes for their own numbers. */
+    /**
+     * Returns the status of the whole cluster as the queried node sees it. That node collects the figures of the other
+     * nodes.
+     */
     status: {
       name: "Status",
       requestType: StatusRequest as typeof StatusRequest,
@@ -4469,7 +4520,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** The numbers of the asked node alone. */
+    /** Returns the status of the queried node only. */
     nodeStatus: {
       name: "NodeStatus",
       requestType: NodeStatusRequest as typeof NodeStatusRequest,
@@ -4478,7 +4529,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** ecc mode: the cluster map as the asked node has applied it. */
+    /** In ecc mode, returns the cluster map as the queried node has applied it. */
     map: {
       name: "Map",
       requestType: MapRequest as typeof MapRequest,
@@ -4487,7 +4538,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** What all nodes have done in the last day. The asked node asks the others. */
+    /** Returns the activity of all nodes over the last day. The queried node collects it from the others. */
     activity: {
       name: "Activity",
       requestType: ActivityRequest as typeof ActivityRequest,
@@ -4496,7 +4547,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** The same of the asked node alone. */
+    /** Returns the activity of the queried node only. */
     nodeActivity: {
       name: "NodeActivity",
       requestType: NodeActivityRequest as typeof NodeActivityRequest,
@@ -4505,7 +4556,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Lets a node of a new name join. It catches up as a learner and becomes a voter by itself. */
+    /** Allows a node with a new id to join. It catches up as a learner and is promoted to voter automatically. */
     addNode: {
       name: "AddNode",
       requestType: AddNodeRequest as typeof AddNodeRequest,
@@ -4514,7 +4565,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Removes a node for good. */
+    /** Removes a node permanently. */
     removeNode: {
       name: "RemoveNode",
       requestType: RemoveNodeRequest as typeof RemoveNodeRequest,
@@ -4524,8 +4575,8 @@ export const ClusterDefinition = {
       options: {},
     },
     /**
-     * That node leaves in good order and is started anew by its supervisor. Answered when it has accepted; refused by a node that nobody
-     * would start again. Any node takes it there.
+     * Shuts a node down gracefully so that its supervisor restarts it. Returns once the node has accepted; a node without
+     * a supervisor refuses. Any node forwards the request to the target.
      */
     restartNode: {
       name: "RestartNode",
@@ -4535,7 +4586,10 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** All nodes stop together, and none leaves its groups. Answered when they have accepted. Any node takes it to the others. */
+    /**
+     * Stops all nodes together, without any of them leaving its groups. Returns once they have accepted. Any node
+     * forwards the request to the others.
+     */
     stopCluster: {
       name: "StopCluster",
       requestType: StopClusterRequest as typeof StopClusterRequest,
@@ -4544,7 +4598,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** ecc mode: what all nodes write of their values from now on. Any node takes it to the leader. */
+    /** In ecc mode, sets the persistence mode of all nodes. Any node forwards the request to the leader. */
     setPersist: {
       name: "SetPersist",
       requestType: SetPersistRequest as typeof SetPersistRequest,
@@ -4553,7 +4607,10 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** ecc mode: what the cluster would lose if it went on with what is left, and, if asked to, does that. Any node takes it to the leader. */
+    /**
+     * In ecc mode, reports what the cluster would lose by continuing with the remaining data and, if requested, continues
+     * with it. Any node forwards the request to the leader.
+     */
     acceptLoss: {
       name: "AcceptLoss",
       requestType: AcceptLossRequest as typeof AcceptLossRequest,
@@ -4562,7 +4619,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** ecc mode: the losses so far are known, and need not be shown any more. */
+    /** In ecc mode, acknowledges the losses so far, so that they are no longer shown. */
     acknowledgeLoss: {
       name: "AcknowledgeLoss",
       requestType: AcknowledgeLossRequest as typeof AcknowledgeLossRequest,
@@ -4571,7 +4628,10 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** ecc mode: has the asked node check everything that it holds, and mend what is wrong; tells how far it is until it is over. */
+    /**
+     * In ecc mode, makes the queried node verify all its data and repair any damage. Streams the progress until the scrub
+     * completes.
+     */
     scrub: {
       name: "Scrub",
       requestType: ScrubRequest as typeof ScrubRequest,
@@ -4580,7 +4640,10 @@ export const ClusterDefinition = {
       responseStream: true,
       options: {},
     },
-    /** Changes a user, or adds one. What is left out, a user who is there already keeps. Any node takes it to the leader, like the next two. */
+    /**
+     * Creates or updates a user. An existing user keeps the settings that are omitted. Any node forwards this request to
+     * the leader, as it does RemoveUser and ListUsers.
+     */
     setUser: {
       name: "SetUser",
       requestType: SetUserRequest as typeof SetUserRequest,
@@ -4589,7 +4652,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Removes a user. Without any users everybody may do everything. */
+    /** Removes a user. If no users remain, every client has full access. */
     removeUser: {
       name: "RemoveUser",
       requestType: RemoveUserRequest as typeof RemoveUserRequest,
@@ -4598,7 +4661,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** All users, by name. Nothing of their passwords is told but how many there are. */
+    /** Lists all users, sorted by name. Only the number of each user's passwords is disclosed. */
     listUsers: {
       name: "ListUsers",
       requestType: ListUsersRequest as typeof ListUsersRequest,
@@ -4607,7 +4670,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Between nodes: the text of a script of the Redis port that the asked node knows. */
+    /** Returns the source of a Lua script of the Redis port, if the queried node has it. Used between nodes. */
     findScript: {
       name: "FindScript",
       requestType: FindScriptRequest as typeof FindScriptRequest,

@@ -5,28 +5,30 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
 /**
- * The key-value interface of dcache, for clients. Any node accepts any request and forwards it if need be.
+ * The key-value API of dcache, for clients. Any node accepts any request and forwards it if necessary.
  *
- * Errors: the gRPC status, and in the trailing metadata `dcache-code` the code of the table at ErrorReply.
- * A request is done (OK), definitely not done, or its outcome is unknown; the code says which.
+ * Errors: a failed call has a gRPC status, and its trailing metadata `dcache-code` holds a code from the table at
+ * ErrorReply. A request is either done (OK), definitely not done, or of unknown outcome; the code says which.
  *
- * Sizes: a reply can have 65 MiB. gRPC libraries take 4 MiB unless they are told otherwise, and fail with RESOURCE_EXHAUSTED: set
- * `grpc.max_receive_message_length` (C++, Python, Node), MaxCallRecvMsgSize (Go), maxInboundMessageSize (Java), or -max-msg-sz of grpcurl.
+ * Sizes: a reply can be up to 65 MiB. gRPC libraries accept only 4 MiB by default and otherwise fail with
+ * RESOURCE_EXHAUSTED. Set `grpc.max_receive_message_length` (C++, Python, Node), MaxCallRecvMsgSize (Go),
+ * maxInboundMessageSize (Java), or -max-msg-sz (grpcurl).
  *
- * Pings: both ends of dcache send an HTTP/2 ping every 2 s, also while there is no call. A proxy in between has to accept that (in gRPC
- * servers MinTime of the keepalive enforcement policy, with PermitWithoutStream), or it ends idle connections with too_many_pings.
+ * Pings: dcache clients and servers send an HTTP/2 ping every 2 s, even while no call is active. A proxy in between
+ * must allow that (in gRPC servers, set MinTime and PermitWithoutStream in the keepalive enforcement policy), or it
+ * closes idle connections with too_many_pings.
  */
 
-/** A key that lives for ever lives longest. */
+/** A condition on a key's TTL. A key without a TTL counts as expiring latest. */
 export const LifetimeCondition = {
   LIFETIME_CONDITION_UNSPECIFIED: 0,
-  /** LIFETIME_CONDITION_NONE - It lives for ever. */
+  /** LIFETIME_CONDITION_NONE - The key has no TTL. */
   LIFETIME_CONDITION_NONE: 1,
-  /** LIFETIME_CONDITION_SOME - It has an end. */
+  /** LIFETIME_CONDITION_SOME - The key has a TTL. */
   LIFETIME_CONDITION_SOME: 2,
-  /** LIFETIME_CONDITION_LONGER - The new end is later. */
+  /** LIFETIME_CONDITION_LONGER - The new expiry is later than the current one. */
   LIFETIME_CONDITION_LONGER: 3,
-  /** LIFETIME_CONDITION_SHORTER - The new end is earlier. */
+  /** LIFETIME_CONDITION_SHORTER - The new expiry is earlier than the current one. */
   LIFETIME_CONDITION_SHORTER: 4,
 } as const;
 
@@ -40,7 +42,7 @@ export namespace LifetimeCondition {
   export type LIFETIME_CONDITION_SHORTER = typeof LifetimeCondition.LIFETIME_CONDITION_SHORTER;
 }
 
-/** What must hold for a write to happen. At most one of them is set; none means always. */
+/** The precondition of a write. At most one alternative is set; if none is, the write is unconditional. */
 export interface Condition {
   condition:
     | //
@@ -53,25 +55,31 @@ export interface Condition {
     /** The key must exist with this version. */
     { $case: "version"; value: number }
     | undefined;
-  /** With absent: what a get with notes_miss was told. Holds only if nobody has written to the key since; in doubt it does not. */
+  /**
+   * With absent, the token returned by a get with notes_miss. The condition then holds only if the key has not been
+   * written since; in doubt, it fails.
+   */
   miss?: string | undefined;
 }
 
 export interface GetRequest {
   key: Uint8Array;
-  /** Only that part of the value. */
+  /** Returns only this part of the value. */
   range?:
     | ByteRange
     | undefined;
-  /** If the key is missing, answer with a miss, which a set can name in its condition. */
+  /** If the key is missing, returns a miss token that a set can pass in its condition. */
   notesMiss?:
     | boolean
     | undefined;
-  /** The key holds a hash, of which this is asked. Encoded by src/store/hashes/hash-codec.ts, and the answer by hash-answers.ts beside it; they may change. */
+  /**
+   * A query on the hash that the key holds. The query is encoded by src/store/hashes/hash-codec.ts and the reply by
+   * hash-answers.ts in the same directory; both formats may change.
+   */
   hash?: Uint8Array | undefined;
 }
 
-/** Both ends included. Negative places count from the end of the value: -1 is its last byte. */
+/** An inclusive byte range. Negative offsets count from the end of the value: -1 is its last byte. */
 export interface ByteRange {
   first: number;
   last: number;
@@ -80,34 +88,37 @@ export interface ByteRange {
 export interface GetResponse {
   found: boolean;
   value: Uint8Array;
-  /** Grows with every change of the value; never used twice for a key. */
+  /** The version increases with every change of the value and is never reused for a key. */
   version: number;
-  /** Only with notes_miss, and if the key is missing. Opaque. */
+  /** An opaque token, set only if notes_miss was requested and the key is missing. */
   miss?: string | undefined;
 }
 
 export interface SetRequest {
   key: Uint8Array;
   value: Uint8Array;
-  /** Time to live, 0: for ever. */
+  /** The TTL, or 0 for no expiry. */
   ttlMs: number;
-  /** Keep the time to live that the key has. Excludes ttl_ms. */
+  /** Keeps the key's existing TTL. Mutually exclusive with ttl_ms. */
   keepTtl: boolean;
   condition:
     | Condition
     | undefined;
-  /** Answer with the value that was there before. */
+  /** Returns the previous value. */
   returnOld: boolean;
-  /** When the key ends, in ms since 1970. Excludes ttl_ms and keep_ttl. A time that is over ends the key at once. */
+  /**
+   * The expiry time in ms since the Unix epoch. Mutually exclusive with ttl_ms and keep_ttl. A time in the past deletes
+   * the key immediately.
+   */
   endsAtMs?: number | undefined;
 }
 
 export interface SetResponse {
-  /** False when the condition did not hold; nothing has changed then. */
+  /** False if the condition did not hold, in which case nothing has changed. */
   applied: boolean;
-  /** The version of the value that is there now; 0 when there is none. */
+  /** The version of the current value, or 0 if there is none. */
   version: number;
-  /** Whether there was a value before. Only with return_old. */
+  /** Whether there was a previous value. Set only with return_old. */
   oldFound: boolean;
   oldValue: Uint8Array;
 }
@@ -117,14 +128,14 @@ export interface DeleteRequest {
   condition:
     | Condition
     | undefined;
-  /** Answer with the value that was there. */
+  /** Returns the previous value. */
   returnOld?: boolean | undefined;
 }
 
 export interface DeleteResponse {
   /** Whether a value was removed. */
   deleted: boolean;
-  /** The value that was there. Only with return_old. */
+  /** The previous value. Set only with return_old. */
   oldValue?: Uint8Array | undefined;
 }
 
@@ -138,56 +149,56 @@ export interface InspectResponse {
   valueBytes: number;
   /** Whether the key expires. */
   expires: boolean;
-  /** Time left. Only with expires. */
+  /** The remaining TTL. Set only with expires. */
   ttlMs: number;
-  /** When it ends, in ms since 1970. Only with expires. */
+  /** The expiry time in ms since the Unix epoch. Set only with expires. */
   endsAtMs: number;
-  /** How many fields it has. Only of a hash or another collection. */
+  /** The number of fields. Set only for a hash or another collection. */
   fieldCount?:
     | number
     | undefined;
-  /** Which kind of collection, by its number in src/store/collection.ts; left out: a hash. */
+  /** The kind of collection, by its number in src/store/collection.ts. Absent for a hash. */
   collection?: number | undefined;
 }
 
-/** For nodes. Redis clients change hashes; here there is no call of its own for that. */
+/** Used between nodes. Hashes are changed through the Redis protocol and have no dedicated RPC here. */
 export interface ChangeHashRequest {
   key: Uint8Array;
-  /** Encoded by src/store/hashes/hash-codec.ts, and may change. */
+  /** The change, encoded by src/store/hashes/hash-codec.ts. The format may change. */
   change: Uint8Array;
 }
 
 export interface ChangeHashResponse {
-  /** Of the fields that are new, or gone. */
+  /** The number of fields added or removed. */
   count: number;
-  /** The sum, if one was asked for. */
+  /** The sum, if one was requested. */
   value?:
     | Uint8Array
     | undefined;
-  /** 0: the hash does not exist any more. */
+  /** The version of the hash, or 0 if it no longer exists. */
   version: number;
 }
 
 export interface ExpireRequest {
   key: Uint8Array;
-  /** Time to live from now; 0 removes it, so that the key lives for ever. */
+  /** The TTL from now. 0 removes the TTL, so that the key never expires. */
   ttlMs: number;
-  /** When the key is to end instead, in ms since 1970. A time that is over ends it at once. */
+  /** The expiry time in ms since the Unix epoch, instead of ttl_ms. A time in the past deletes the key immediately. */
   endsAtMs?:
     | number
     | undefined;
-  /** What must hold for the time to live that it has, all of it. */
+  /** Conditions on the key's current TTL, all of which must hold. */
   conditions: LifetimeCondition[];
-  /** Answer with the value. */
+  /** Returns the value. */
   returnValue?: boolean | undefined;
 }
 
 export interface ExpireResponse {
-  /** Whether the key was there and its time to live changed. */
+  /** Whether the key existed and its TTL changed. */
   changed: boolean;
-  /** Whether the key was there and the conditions held: it ends as was asked, or did so before. */
+  /** Whether the key existed and the conditions held. It then has the requested expiry, which it may have had before. */
   applied: boolean;
-  /** Only with return_value, and if the key was there. */
+  /** The value, set only with return_value and if the key existed. */
   value?: Uint8Array | undefined;
 }
 
@@ -203,7 +214,7 @@ export interface IncrementResponse {
 
 export interface AddRequest {
   key: Uint8Array;
-  /** A decimal number, like 0.5, -2 or 1e3. */
+  /** A decimal number, such as 0.5, -2 or 1e3. */
   delta: string;
 }
 
@@ -219,42 +230,51 @@ export interface OverwriteRequest {
 }
 
 export interface OverwriteResponse {
-  /** Length of the value now. */
+  /** The new length of the value. */
   valueBytes: number;
   version: number;
 }
 
 export interface TransactionRequest {
-  /** Nothing is done unless all of these keys are as they were seen. */
+  /** Nothing is executed unless all of these keys are still as they were seen. */
   unchanged: SeenKey[];
-  /** About one key each: get, set, delete, inspect, expire, increment, add, append, overwrite. Their ids and times are not looked at. */
+  /**
+   * Single-key requests: get, set, delete, inspect, expire, increment, add, append or overwrite. Their ids and timeouts
+   * are ignored.
+   */
   requests: KvRequest[];
-  /** Between nodes: decides, where the transaction is carried out, on what is asked instead of the requests, which name the keys that it may use. */
+  /**
+   * Used between nodes. The script runs where the transaction is executed and decides the actual requests; `requests`
+   * then only names the keys that it may use.
+   */
   script: Script | undefined;
 }
 
-/** Of a client of the Redis port. */
+/** A script from a client of the Redis port. */
 export interface Script {
   program: Uint8Array;
-  /** It may not write. */
+  /** Whether the script is forbidden to write. */
   readsOnly: boolean;
 }
 
-/** A key as inspect has told of it. */
+/** The state of a key as returned by inspect. */
 export interface SeenKey {
   key: Uint8Array;
-  /** 0: it did not exist. */
+  /** The version, or 0 if the key did not exist. */
   version: number;
-  /** 0: it was to live for ever. */
+  /** The expiry time, or 0 if the key had no TTL. */
   endsAtMs: number;
 }
 
 export interface TransactionResponse {
-  /** False when a key was not as it had been seen; nothing has changed then. */
+  /** False if a key had changed since it was seen, in which case nothing was executed. */
   applied: boolean;
-  /** In the order of the requests. One that was refused for the value that it found is an error; the others are done. */
+  /**
+   * The replies in request order. A request that was rejected because of the value it found has an error reply; the
+   * others are still executed.
+   */
   replies: KvReply[];
-  /** What the script has answered, if there was one. */
+  /** The script's reply, if there was a script. */
   told?: Uint8Array | undefined;
 }
 
@@ -264,25 +284,28 @@ export interface AppendRequest {
 }
 
 export interface AppendResponse {
-  /** Length of the value now. */
+  /** The new length of the value. */
   valueBytes: number;
   version: number;
 }
 
 export interface ScanRequest {
   prefix: Uint8Array;
-  /** Empty for the first page, then what the page before returned. */
+  /** Empty for the first page, then the cursor that the previous page returned. */
   cursor: Uint8Array;
-  /** Most keys of one page, 0: 1000. */
+  /** The maximum number of keys per page; 0 means 1000. */
   limit: number;
   withValues: boolean;
-  /** Between nodes of ecc mode, in forwarded requests: only the keys of that partition; the cursor is then that of its store. */
+  /**
+   * Restricts the scan to one partition, whose store the cursor then refers to. Used in forwarded requests between
+   * nodes in ecc mode.
+   */
   partition?:
     | number
     | undefined;
   /**
-   * Entries of hashes say so. With values, hashes come as well, each with its fields as src/store/hashes/fields.ts has them. For the programs of this
-   * repository; may change.
+   * Marks the entries that are hashes. With with_values, hashes are returned too, with their fields encoded as in
+   * src/store/hashes/fields.ts. It is meant for the programs in this repository and may change.
    */
   withHashes?: boolean | undefined;
 }
@@ -291,38 +314,41 @@ export interface ScanEntry {
   key: Uint8Array;
   value: Uint8Array;
   version: number;
-  /** Time left; 0: lives for ever. */
+  /** The remaining TTL, or 0 for no expiry. */
   ttlMs: number;
   isHash?:
     | boolean
     | undefined;
-  /** Which kind of collection, by its number in src/store/collection.ts; left out: a hash. */
+  /** The kind of collection, by its number in src/store/collection.ts. Absent for a hash. */
   collection?: number | undefined;
 }
 
 export interface ScanResponse {
   entries: ScanEntry[];
-  /** Empty after the last page. A page may hold no keys and yet not be the last. */
+  /** Empty after the last page. A page may contain no keys and still not be the last. */
   cursor: Uint8Array;
 }
 
 export interface CountRequest {
-  /** Between nodes of ecc mode, in forwarded requests: only the keys of that partition. */
+  /** Restricts the count to one partition. Used in forwarded requests between nodes in ecc mode. */
   partition?: number | undefined;
 }
 
 export interface CountResponse {
   keys: number;
-  /** Keys of the databases 1 to 15 of Redis clients, which are not among those above; left out while there are none. */
+  /** The key counts of the Redis databases 1 to 15, which `keys` excludes. Absent while those databases are empty. */
   marked: number[];
 }
 
 export interface FlushRequest {
-  /** Between nodes of ecc mode, in forwarded requests: only the keys of that partition. */
+  /** Restricts the flush to one partition. Used in forwarded requests between nodes in ecc mode. */
   partition?:
     | number
     | undefined;
-  /** Of Redis clients: 0 to 15, 16 for all of them. Left out: 0, where all keys are that are set without them. */
+  /**
+   * The Redis database, 0 to 15, or 16 for all. The default is 0, which holds all keys that were not set through the
+   * Redis protocol.
+   */
   database?: number | undefined;
 }
 
@@ -331,11 +357,11 @@ export interface FlushResponse {
 }
 
 export interface KvRequest {
-  /** Chosen by the client, unique among its requests under way on this stream. */
+  /** Chosen by the client; must be unique among its requests in flight on this stream. */
   id: number;
-  /** Time that the client is willing to wait, 0: 5 s. */
+  /** The client's timeout; 0 means 5 s. */
   timeoutMs: number;
-  /** Forwarded by a node: it is answered here or not at all. */
+  /** Set if a node forwarded the request. It is then not forwarded again. */
   forwarded: boolean;
   request:
     | { $case: "get"; value: GetRequest }
@@ -352,13 +378,17 @@ export interface KvRequest {
     | { $case: "overwrite"; value: OverwriteRequest }
     | { $case: "transaction"; value: TransactionRequest }
     | //
-    /** For those of the above that give a field which release 0.1.0 does not know: it would carry out the rest, here it refuses. */
+    /**
+     * Wraps a request that sets a field unknown to release 0.1.0. That release would ignore the field and execute the
+     * rest, but it rejects this wrapper.
+     */
     { $case: "newer"; value: NewerRequest }
     | { $case: "changeHash"; value: ChangeHashRequest }
     | undefined;
   /**
-   * Of set, append and overwrite on a Session: the value is empty here and follows in pieces of so many bytes together, once the node has
-   * granted that. 0: it is here. Only for a node that has said that it takes pieces.
+   * For set, append and overwrite on a Session, the total size of a value that is empty here and follows in pieces once
+   * the node has granted it. 0 means that the value is inline. Use it only if the node has announced that it accepts
+   * pieces.
    */
   valueBytes: number;
 }
@@ -373,8 +403,8 @@ export interface NewerRequest {
 }
 
 /**
- * Every error of dcache: its code, the gRPC status of a unary call that ends with it, what has become of a write, and whether
- * sending the same request again can help. A read has no effect either way.
+ * The table lists every dcache error: its code, the gRPC status of a unary call that fails with it, the outcome of a
+ * write, and whether retrying the same request can help. A read has no effect either way.
  *
  *   INVALID_ARGUMENT   INVALID_ARGUMENT     not done     no
  *   KEY_TOO_LARGE      INVALID_ARGUMENT     not done     no
@@ -408,10 +438,13 @@ export interface NewerRequest {
  *   STORE_FULL         RESOURCE_EXHAUSTED   not done     no
  */
 export interface ErrorReply {
-  /** First column above. */
+  /** The error code, from the first column above. */
   code: string;
   message: string;
-  /** In place of a code that release 0.1.0 does not know, and would take for an unknown outcome; it is told one that says nearly the same. */
+  /**
+   * The actual code, if release 0.1.0 does not know it and would treat it as an unknown outcome. `code` then holds the
+   * closest code that release 0.1.0 knows.
+   */
   newerCode?: string | undefined;
 }
 
@@ -435,25 +468,25 @@ export interface KvReply {
     | { $case: "changeHash"; value: ChangeHashResponse }
     | undefined;
   /**
-   * The value of a get or an expire, the old one of a set or a delete, or that of the only entry of a page of a scan is empty here and follows in pieces
-   * of so many bytes together, once the client has granted that. 0: it is here. Only for a client that has said that it takes
-   * pieces.
+   * The total size of a value that is empty here and follows in pieces once the client has granted it: the value of a
+   * get or an expire, the old value of a set or a delete, or the value of the only entry in a scan page. 0 means that
+   * the value is inline. Used only if the client has announced that it accepts pieces.
    */
   valueBytes: number;
 }
 
 /**
- * A part of the value that a request or reply has announced by value_bytes. Parts of one value come in order; those of several
- * values, and other requests and replies, in between.
+ * A piece of the value that a request or reply has announced with value_bytes. The pieces of one value arrive in order,
+ * and may be interleaved with those of other values and with other requests and replies.
  */
 export interface ValuePiece {
-  /** Of the request. */
+  /** The id of the request. */
   id: number;
-  /** 1 byte to piece_bytes. */
+  /** Between 1 and piece_bytes bytes. */
   data: Uint8Array;
   /**
-   * From the client only: it has given the request up, whichever way its value goes. The node drops what it has of it; a write
-   * whose value was not whole is definitely not done.
+   * Sent only by the client, to abandon the request regardless of the direction of its value. The node discards what it
+   * has of the request. A write whose value was incomplete is definitely not done.
    */
   givenUp: boolean;
 }
@@ -461,64 +494,80 @@ export interface ValuePiece {
 export interface SessionRequest {
   requests: KvRequest[];
   pieces: ValuePiece[];
-  /** Ids of requests: the values that their replies have announced may be sent. */
+  /** The ids of the requests whose announced reply values may now be sent. */
   grants: number[];
-  /** This client takes values of replies in pieces. */
+  /** Whether this client accepts reply values in pieces. */
   takesPieces: boolean;
-  /** In the first message of a stream: the cluster that the requests are for, as its topology named it. Another one refuses them all. Empty: any. */
+  /**
+   * In the first message of a stream, the id of the intended cluster, as given by its topology. Any other cluster
+   * rejects all requests. Empty means any cluster.
+   */
   clusterId: string;
 }
 
-/** Where requests can be sent. */
+/** The nodes to which requests can be sent. */
 export interface Topology {
-  /** Client addresses of the cluster's nodes, host:port, as the nodes advertise them. */
+  /** The advertised client addresses of the cluster's nodes, as host:port. */
   nodes: string[];
-  /** raft mode: client address of the node that writes take the shortest way to; empty while none is known, and in ecc mode. */
+  /**
+   * In raft mode, the client address of the leader, which is the shortest path for writes. Empty while no leader is
+   * known, and in ecc mode.
+   */
   leader: string;
   mode: string;
-  /** ecc mode: data positions of a group; 0 until the groups have been created. */
+  /** In ecc mode, the number of data positions per group; 0 until the groups have been created. */
   k: number;
   /**
-   * ecc mode: client address of the primary of each partition, empty while it is not known; k for each group. Slot s
-   * of 16384, computed from the key as Redis Cluster does, belongs to number floor(s * count / 16384).
+   * In ecc mode, the client address of each partition's primary, k per group; empty while unknown. Hash slot s of
+   * 16384, computed from the key as in Redis Cluster, belongs to entry floor(s * count / 16384).
    */
   primaries: string[];
-  /** ecc mode: Raft index of the map that says so: of two nodes' words the one with the larger index is newer. */
+  /**
+   * In ecc mode, the Raft index of the map that this topology comes from. Of two topologies, the one with the higher
+   * index is newer.
+   */
   mapIndex: number;
-  /** ecc mode: how many losses of data each group has had, by group: a client tells its user when one grows. */
+  /**
+   * In ecc mode, the number of data losses of each group, by group. A client notifies its application when one
+   * increases.
+   */
   lossGenerations: number[];
-  /** 32 hexadecimal digits; empty until the cluster is founded. */
+  /** The cluster id as 32 hexadecimal digits; empty until the cluster is founded. */
   clusterId: string;
 }
 
-/** A node of ecc mode that takes small requests of other nodes at its data port, which costs less than a Session. */
+/** The data port at which a node in ecc mode accepts small requests from other nodes, which is cheaper than a Session. */
 export interface ForwardingPort {
   nodeId: string;
-  /** host:port, as the node advertises it. */
+  /** The advertised address, as host:port. */
   address: string;
 }
 
 export interface SessionResponse {
   replies: KvReply[];
-  /** Comes first on a stream, and again whenever it has changed. */
+  /** Sent first on a stream, and again whenever it changes. */
   topology:
     | Topology
     | undefined;
-  /** The node is stopping and this is its last message: requests without a reply are definitely not done. */
+  /** The node is shutting down and this is its last message. Requests without a reply are definitely not done. */
   closing: boolean;
   pieces: ValuePiece[];
-  /** Ids of requests: the values that they have announced may be sent; there is memory for them. */
+  /** The ids of the requests whose announced values may now be sent, because there is memory for them. */
   grants: number[];
-  /** In the first message of a stream: values above large_value_bytes can be sent in pieces of at most piece_bytes. Else 0. */
+  /**
+   * In the first message of a stream, announces that values above large_value_bytes can be sent in pieces of at most
+   * piece_bytes. Otherwise 0.
+   */
   pieceBytes: number;
   largeValueBytes: number;
-  /** In the first message of a stream, if the node has one. For nodes; clients have no use for it. */
+  /** Set in the first message of a stream, if the node has a forwarding port. Only other nodes use it. */
   forwardingPort:
     | ForwardingPort
     | undefined;
   /**
-   * In the first message of a stream: the version of the frames in which the library of dcache may ask small requests at this port, on a connection of its
-   * own, which costs less than a Session while little is under way. 0: none. Other clients have no use for it.
+   * In the first message of a stream, the version of the frame protocol in which the dcache client library may send
+   * small requests to this port on a separate connection. That is cheaper than a Session while few requests are in
+   * flight. 0 means unsupported. Other clients can ignore it.
    */
   linkVersion: number;
 }
@@ -3987,7 +4036,10 @@ export const KvDefinition = {
   name: "Kv",
   fullName: "dcache.v1.Kv",
   methods: {
-    /** The value of one key. Linearizable. For values above 4 MiB the client has to allow long messages, see above. */
+    /**
+     * Returns the value of a key. Linearizable. For values above 4 MiB, the client must raise its message size limit as
+     * described above.
+     */
     get: {
       name: "Get",
       requestType: GetRequest as typeof GetRequest,
@@ -3996,7 +4048,7 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Stores a value, under a condition if one is given. */
+    /** Stores a value, optionally under a condition. */
     set: {
       name: "Set",
       requestType: SetRequest as typeof SetRequest,
@@ -4014,7 +4066,7 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Whether a key exists and how long it has to live. Linearizable. */
+    /** Returns whether a key exists and its remaining TTL. Linearizable. */
     inspect: {
       name: "Inspect",
       requestType: InspectRequest as typeof InspectRequest,
@@ -4023,7 +4075,7 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Sets or removes the time to live of a key. */
+    /** Sets or removes the TTL of a key. */
     expire: {
       name: "Expire",
       requestType: ExpireRequest as typeof ExpireRequest,
@@ -4041,7 +4093,7 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Adds to a decimal number, exactly to 17 places: 1 and -1.1 make -0.1. A missing key counts as 0. */
+    /** Adds to a decimal number, exact to 17 decimal places: 1 plus -1.1 is -0.1. A missing key counts as 0. */
     add: {
       name: "Add",
       requestType: AddRequest as typeof AddRequest,
@@ -4050,7 +4102,7 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Adds bytes at the end of a value. A missing key counts as empty. */
+    /** Appends bytes to a value. A missing key counts as empty. */
     append: {
       name: "Append",
       requestType: AppendRequest as typeof AppendRequest,
@@ -4059,7 +4111,7 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Writes over a part of a value. A missing key counts as empty; bytes that are missing before the part become 0. */
+    /** Overwrites part of a value. A missing key counts as empty, and any gap before the offset is filled with zero bytes. */
     overwrite: {
       name: "Overwrite",
       requestType: OverwriteRequest as typeof OverwriteRequest,
@@ -4068,7 +4120,10 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Several requests for keys of one slot, all at once: nobody sees a part of them, whatever fails. Up to 1 MiB in all. */
+    /**
+     * Atomically executes several requests for keys in the same hash slot. No partial result is ever visible, whatever
+     * fails. The total size is limited to 1 MiB.
+     */
     transaction: {
       name: "Transaction",
       requestType: TransactionRequest as typeof TransactionRequest,
@@ -4077,7 +4132,10 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Keys (and values) of a prefix, a page at a time. A key present throughout is returned at least once. */
+    /**
+     * Returns the keys with a prefix, and optionally their values, one page at a time. A key that exists throughout the
+     * scan is returned at least once.
+     */
     scan: {
       name: "Scan",
       requestType: ScanRequest as typeof ScanRequest,
@@ -4086,7 +4144,7 @@ export const KvDefinition = {
       responseStream: false,
       options: {},
     },
-    /** How many keys there are. */
+    /** Returns the number of keys. */
     count: {
       name: "Count",
       requestType: CountRequest as typeof CountRequest,
@@ -4105,9 +4163,9 @@ export const KvDefinition = {
       options: {},
     },
     /**
-     * Batches of requests and replies, both in any order. What the client library and the forwarding between nodes use. Values above
-     * 1 MiB travel in pieces between them, so that they hold nothing else up; a unary request or reply carries its value whole, as
-     * far as one message of 65 MiB holds it.
+     * Streams batches of requests and replies, both in any order. The client library and the forwarding between nodes use
+     * it. Values above 1 MiB travel in pieces between the batches, so that they do not block other requests. A unary
+     * request or reply carries its entire value, up to the message limit of 65 MiB.
      */
     session: {
       name: "Session",

@@ -4,18 +4,24 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 
-/** Between the control threads of nodes: Raft's messages, snapshots, and how a node finds its place. Not for clients. */
+/**
+ * The protocol between the control threads of nodes: Raft messages, snapshots and joining a cluster. It is not for
+ * clients.
+ */
 
-/** Who speaks. Every first message of a stream carries it; a receiver refuses a speaker of another cluster. */
+/**
+ * The identity of a node. The first message of every stream carries it, and a receiver refuses a node of another
+ * cluster.
+ */
 export interface Speaker {
   nodeId: string;
-  /** 0 while the node has no place in a cluster. */
+  /** 0 until the node has enrolled in a cluster. */
   raftId: number;
   /** Empty until the cluster's first entry is in the node's log. */
   clusterId: string;
   mode: string;
   incarnation: number;
-  /** Digest of the list of first members that the node was started with; empty once it has a cluster id. */
+  /** The digest of the list of founders that the node was started with; empty once it has a cluster id. */
   founders: string;
   protocol: number;
   clientAddress: string;
@@ -23,14 +29,17 @@ export interface Speaker {
   httpAddress: string;
   /** Empty in raft mode. */
   dataAddress: string;
-  /** Data and parity positions of a group in ecc mode; 0 in raft mode. */
+  /** The numbers of data and parity positions per group in ecc mode; 0 in raft mode. */
   k: number;
   m: number;
-  /** Newest cluster version (src/cluster/cluster-version.ts) that this program knows. Release 0.1.0 says nothing: 1. */
+  /**
+   * The newest cluster version (src/cluster/cluster-version.ts) that this release supports. Release 0.1.0 omits it,
+   * which means 1.
+   */
   newestVersion: number;
-  /** Of the cluster, as far as the node has read its log; 0 from release 0.1.0. */
+  /** The cluster version as far as the node has read its log; 0 from release 0.1.0. */
   clusterVersion: number;
-  /** Where clients of Redis Cluster find the node; empty where they cannot. */
+  /** The node's address for Redis Cluster clients; empty if that port is disabled. */
   redisClusterAddress: string;
 }
 
@@ -46,30 +55,33 @@ export interface JoinRequest {
   speaker:
     | Speaker
     | undefined;
-  /** It is to take the place of the node of its name, which was at another address. */
+  /** Whether the node replaces the member with the same id, which had another address. */
   replaces: boolean;
 }
 
 export interface JoinResponse {
-  /** 0: not here, ask the leader. */
+  /** The assigned Raft id, or 0 if the caller must ask the leader. */
   raftId: number;
   clusterId: string;
-  /** Control address of the leader, empty if it is not known. */
+  /** The control address of the leader; empty if it is unknown. */
   leaderAddress: string;
-  /** Raft ids that voted before the first entry of the log. */
+  /** The Raft ids of the voters before the first entry of the log. */
   founders: number[];
 }
 
 export interface RaftMessages {
-  /** In the first message of a stream only. */
+  /** Set only in the first message of a stream. */
   speaker:
     | Speaker
     | undefined;
-  /** Encoded by src/raft/message-codec.ts, which has the format. */
+  /** Raft messages, encoded by src/raft/message-codec.ts, which documents the format. */
   messages: Uint8Array[];
-  /** In ecc mode: heartbeats of nodes and answers to them, encoded by src/cluster/leases/heartbeat-codec.ts. Written up to cluster version 1. */
+  /**
+   * In ecc mode, node heartbeats and their replies, encoded by src/cluster/leases/heartbeat-codec.ts. Used up to
+   * cluster version 1.
+   */
   control: Uint8Array[];
-  /** The same from cluster version 2 on. */
+  /** Replaces `control` from cluster version 2 on. */
   controlMessages: ControlMessage[];
 }
 
@@ -138,31 +150,34 @@ export interface Heartbeat {
   leaving: boolean;
   refillPaused: boolean;
   damaged: GroupEpoch[];
-  /** Places in groups that it has room for, those that it holds included. */
+  /** The number of shard positions that the node has memory for, including those it holds. */
   mostPlaces: number;
-  /** What fails together with it; empty from a node that does not know. */
+  /** The node's failure domain; empty if the node does not report one. */
   zone: string;
   loads: PlaceLoad[];
-  /** No value that it leads is compressed with a dictionary of a lower number, nor will be; 0 from a node that does not know. */
+  /**
+   * No value for which the node is primary is or will be compressed with a dictionary of a lower number. 0 if the node
+   * does not know.
+   */
   packedFrom: number;
-  /** It takes no more requests and is about to end. */
+  /** The node accepts no more requests and is about to exit. */
   halting: boolean;
   resumes: SavedLife[];
   /** The node is leaving in order to shut down, and will write its values to disk. */
   keepsCopy: boolean;
-  /** Groups in which the node has entries that it may not commit while former members are listed. */
+  /** The groups in which the node has entries that it may not commit while former members are listed. */
   commitsWaiting: number[];
-  /** Groups whose shutdown image the journal of the node has not adopted durably yet. */
+  /** The groups whose shutdown image the node's journal has not durably adopted yet. */
   adopting: number[];
 }
 
-/** An earlier life of a node, of which all that it held of a group has been read from the disk. */
+/** An earlier incarnation of a node whose complete state of a group has been read from disk. */
 export interface SavedLife {
   group: number;
   incarnation: number;
-  /** From a journal; else from what that life wrote when it was stopped. */
+  /** Whether the state comes from a journal rather than from that incarnation's shutdown image. */
   isJournaled: boolean;
-  /** It may have acknowledged more than there is. */
+  /** Whether that incarnation may have acknowledged more than was saved. */
   isPartial: boolean;
   logs: SavedLog[];
 }
@@ -176,11 +191,11 @@ export interface SavedLog {
   lastEpoch: number;
 }
 
-/** What a place costs its holder. */
+/** The cost of a shard position to its holder. */
 export interface PlaceLoad {
   group: number;
   bytes: number;
-  /** Millionths of a processor, on average. */
+  /** The average CPU usage, in millionths of a core. */
   processor: number;
 }
 
@@ -194,7 +209,7 @@ export interface HeartbeatReply {
   handOver: GroupEpoch[];
   leaveRefused: boolean;
   troubles: GroupTrouble[];
-  /** Groups that the lease is not for. */
+  /** The groups that the lease excludes. */
   exceptGroups: number[];
 }
 
@@ -243,11 +258,11 @@ export interface MessagesReply {
 }
 
 export interface SnapshotPiece {
-  /** In the first piece only. */
+  /** Set only in the first piece. */
   speaker:
     | Speaker
     | undefined;
-  /** In the first piece only: the Raft message that announces the snapshot, its length and its checksum. */
+  /** Set only in the first piece: the Raft message that announces the snapshot, its length and its checksum. */
   message: Uint8Array;
   data: Uint8Array;
 }
@@ -2696,7 +2711,7 @@ export const RaftDefinition = {
   name: "Raft",
   fullName: "dcache.v1.Raft",
   methods: {
-    /** Who listens here. Asked by a starting node and before every stream. */
+    /** Returns the identity of this node. Called by a starting node and before every stream. */
     hello: {
       name: "Hello",
       requestType: HelloRequest as typeof HelloRequest,
@@ -2705,7 +2720,10 @@ export const RaftDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Asks to become a member of an existing cluster. Any member takes it; one that does not lead names the leader. */
+    /**
+     * Requests membership in an existing cluster. Any member accepts the call; one that is not the leader returns the
+     * leader's address.
+     */
     join: {
       name: "Join",
       requestType: JoinRequest as typeof JoinRequest,
@@ -2715,8 +2733,8 @@ export const RaftDefinition = {
       options: {},
     },
     /**
-     * Raft messages of one direction. Heartbeats, of Raft and of nodes, have a stream of their own beside the one of entries.
-     * The reply ends the stream; its status says why the sender was refused.
+     * Streams Raft messages in one direction. Raft heartbeats and node heartbeats use a separate stream from entries. The
+     * reply closes the stream, and its status says why the sender was refused.
      */
     messages: {
       name: "Messages",
@@ -2726,7 +2744,7 @@ export const RaftDefinition = {
       responseStream: false,
       options: {},
     },
-    /** One snapshot, in pieces. Answered once it is durable here, or refused. */
+    /** Streams one snapshot in pieces. Returns once the snapshot is durable on the receiver or has been refused. */
     snapshot: {
       name: "Snapshot",
       requestType: SnapshotPiece as typeof SnapshotPiece,
