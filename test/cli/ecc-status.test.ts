@@ -222,7 +222,7 @@ describe('cluster map', () => {
     const map = reportMap({ k: 2, m: 1, groups: [changed] }, 9);
     const lines = mapTable(report([node(1), node(2), down(3)], map)).split('\n');
     expect(cells(lines[0])).toEqual(['group', 'epoch', 'data 0', 'data 1', 'parity']);
-    expect(cells(lines[1])).toEqual(['0', '2', 'n1', 'n2 refills, n3 leads', 'n3 down']);
+    expect(cells(lines[1])).toEqual(['0', '2', 'n1', 'n2 resyncing, primary n3', 'n3 down']);
     expect(lines.at(-1)).toBe('RS(2,1): 1 groups, 2 partitions; map index 9');
   });
 

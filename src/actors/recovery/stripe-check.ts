@@ -1,5 +1,5 @@
 /**
- * Checks and repairs this node's shards of one stripe (docs/internals/replication.md, scrub). Sealed segments are
+ * Checks and repairs this node's shards of one stripe (docs/internals/storage.md). Sealed segments are
  * verified by their checksums, and the local parity shard against the segments that it records.
  *
  * A corrupt segment is dropped immediately, so that no reply is served from it, and is rebuilt from the other nodes. A

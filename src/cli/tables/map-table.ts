@@ -25,11 +25,11 @@ export function mapTable({ map, nodes }: ClusterReport): string {
   );
 }
 
-const STATES: Readonly<Record<string, string>> = { 'in-sync': '', joining: ' refills', out: ' is out of sync' };
+const STATES: Readonly<Record<string, string>> = { 'in-sync': '', joining: ' resyncing', out: ' out of sync' };
 
-/** Formats one position, for example "n2" or "n2 down, n3 leads". */
+/** Formats one position, for example "n2" or "n2 down, primary n3". */
 function cell({ role, holder, state, primary }: PositionReport, down: ReadonlySet<string>): string {
   const held = `${holder}${down.has(holder) ? ' down' : (STATES[state] ?? '')}`;
   if (role !== 'data' || primary === holder) return held;
-  return `${held}, ${primary === '' ? 'nobody' : primary} leads`;
+  return `${held}, ${primary === '' ? 'no primary' : `primary ${primary}`}`;
 }

@@ -18,7 +18,7 @@ const BUCKETS_A_TURN = 2_000;
  * - `sound`: the locally held part of the collection is intact;
  * - `whole`: it is intact and entirely local.
  */
-export type Check = 'none' | 'under way' | 'sound' | 'whole';
+export type Check = 'none' | 'in progress' | 'sound' | 'whole';
 
 interface Progress {
   /** Distinguishes the collection from later collections under the same key. */
@@ -58,6 +58,6 @@ export class CollectionChecks {
     if (end === hash.buckets) progress.next = Infinity;
     this.progress.set(pending, progress);
     this.attemptLater(pending);
-    return 'under way';
+    return 'in progress';
   }
 }

@@ -34,7 +34,7 @@ export class OldValues {
    * Continues copying a value whose segments are local. Returns the key's current value once the copy is complete,
    * `under way` if the request will be attempted again, and undefined if it needs no copy or must do without one.
    */
-  of(pending: PendingRequest, request: KeyedRequest, nowMs: number): Uint8Array | 'under way' | undefined {
+  of(pending: PendingRequest, request: KeyedRequest, nowMs: number): Uint8Array | 'in progress' | undefined {
     const wantsOld = request.type === 'expire' ? request.returnValue : 'returnOld' in request && request.returnOld;
     if (wantsOld !== true) return undefined;
     const { store } = this.primary;
@@ -49,6 +49,6 @@ export class OldValues {
     store.entry.part(from, copy.copiedBytes, bytes.subarray(from, copy.copiedBytes));
     this.copies.set(pending, copy);
     this.attemptLater(pending);
-    return 'under way';
+    return 'in progress';
   }
 }

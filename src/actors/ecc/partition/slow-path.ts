@@ -122,7 +122,7 @@ export class SlowPath {
     const { primary, decisions, clock } = this.deps;
     primary.store.cap.knowsCollections ||= this.deps.knowsCollections();
     const check = this.checks.of(pending, request);
-    if (check === 'under way') return;
+    if (check === 'in progress') return;
     const needed = decisions.segmentsNeeded(request, check !== 'none');
     if (needed.length > 0) {
       // Those of before are held on to: with a large value's key at hand, its fragments are asked for, and both have to be here at once.
@@ -141,7 +141,7 @@ export class SlowPath {
       const run = large && this.uploads.wholeRunOf(pending, large);
       if (large !== undefined && run === undefined) return this.uploads.goOn(pending, large);
       const old = this.oldValues.of(pending, request, nowMs);
-      if (old === 'under way') return;
+      if (old === 'in progress') return;
       store.entry.prepared = old;
       const { result, index } = this.service.change(() => {
         store.tick(nowMs, 0);
