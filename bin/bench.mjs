@@ -1,4 +1,4 @@
-/** `npm run bench -- NAME [arguments]`: runs one of the developers' benchmarks, test/bench/NAME.ts. */
+/** `npm run bench -- NAME [arguments]` runs the developer benchmark test/bench/NAME.ts. */
 import { basename } from 'node:path';
 import { prepare } from './prepare.mjs';
 import { bundle } from './tooling/bundle.mjs';

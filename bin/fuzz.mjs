@@ -1,4 +1,4 @@
-/** `npm run fuzz -- [--seconds N] [--only NAMES] [--seed S]`: gives every parser spoilt input, test/fuzz/. */
+/** `npm run fuzz -- [--seconds N] [--only NAMES] [--seed S]` feeds malformed input to every parser (test/fuzz/). */
 import { prepare } from './prepare.mjs';
 import { bundle } from './tooling/bundle.mjs';
 import { runAttached, runMain } from './tooling/run.mjs';

@@ -1,6 +1,6 @@
 /**
- * `npm run generate`: writes every file that is made from another one. `--check` writes nothing and fails when one of
- * them is not what it would be. The order matters: gRPC code is compiled, commands are read from what was compiled.
+ * `npm run generate` writes every generated file. `--check` writes nothing, and fails if one of them is out of date.
+ * The order matters: the gRPC code is compiled, and the commands are read from the compiled output.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * `npm run mutants -- [--mode raft|ecc|group|leases|near] [--only NAME,NAME] [--rare] [--max-seeds N]`: plants each bug of test/simulator/mutants/ in turn
- * and runs the simulator until it notices. Fails when it does not notice one, when a bug does not apply any more, or when
- * the program without a bug is taken for broken.
+ * `npm run mutants -- [--mode raft|ecc|group|leases|near] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
+ * of test/simulator/mutants/ one at a time, and runs the simulator until it detects each. It fails if a bug goes
+ * undetected, if a mutation no longer applies, or if the unmodified program is reported as broken.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

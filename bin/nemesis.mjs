@@ -1,4 +1,7 @@
-/** `npm run nemesis -- [--minutes M] [--mode MODE] [--nodes N] [--seed S]`: faults on real processes, test/nemesis/. */
+/**
+ * `npm run nemesis -- [--minutes M] [--mode MODE] [--nodes N] [--seed S]` injects faults into real processes
+ * (test/nemesis/).
+ */
 import { prepare } from './prepare.mjs';
 import { bundle } from './tooling/bundle.mjs';
 import { ToolError, runAttached, runCaptured, runMain } from './tooling/run.mjs';

@@ -1,4 +1,4 @@
-/** The Node version check, run before anything that an old Node could stumble over. */
+/** Checks the Node version. It runs before any code that could fail on an old Node. */
 import { readFileSync } from 'node:fs';
 
 /**

@@ -1,5 +1,6 @@
 /**
- * `npm run package`: dcache as one file that needs no Node, with a unit for systemd, in package/ and as a tarball beside it.
+ * `npm run package` builds dcache as a single executable that needs no Node, with a systemd unit. The output goes into
+ * package/ and into a tarball next to it.
  *
  *     npm run package                      for this machine
  *     npm run package -- --arch arm64      for another one; its Node and prebuilt native parts come from the npm registry

@@ -1,8 +1,9 @@
 /**
- * Makes a clone ready to run: installs what is missing, compiles what has changed, says nothing when all is well.
- * `npm run build` is this; the other commands call `prepare` first. Needs nothing but Node.
+ * Makes a clone ready to run: installs missing packages and compiles what has changed. It prints nothing if all is up
+ * to date, and needs only Node. `npm run build` runs this file; the other commands call `prepare` first.
  *
- * npm itself runs `afterInstall` when it has installed the packages of a clone, and so builds what is installed from a git address.
+ * npm itself runs `afterInstall` after installing the packages of a clone, which also builds a package installed from a
+ * git URL.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

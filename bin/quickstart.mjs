@@ -1,4 +1,7 @@
-/** `npm run quickstart`: from a fresh clone to a running local cluster, of the default mode. Further arguments go to `dcache cluster start`. */
+/**
+ * `npm run quickstart` goes from a fresh clone to a running local cluster in the default mode. Further arguments are
+ * passed to `dcache cluster start`.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { prepare } from './prepare.mjs';

@@ -1,4 +1,4 @@
-/** `npm run simulate -- [--seed S] [--seeds N] [--trace]`: runs the simulator, test/simulator/. */
+/** `npm run simulate -- [--seed S] [--seeds N] [--trace]` runs the simulator (test/simulator/). */
 import { prepare } from './prepare.mjs';
 import { bundle } from './tooling/bundle.mjs';
 import { runAttached, runMain } from './tooling/run.mjs';

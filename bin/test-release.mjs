@@ -1,4 +1,7 @@
-/** `npm run test:release -- [FILE]`: this build beside earlier releases, test/release/. What follows goes to vitest. */
+/**
+ * `npm run test:release -- [FILE]` tests this build against earlier releases (test/release/). The arguments are passed
+ * to vitest.
+ */
 import { pathToFileURL } from 'node:url';
 import { prepare } from './prepare.mjs';
 import { listReleases, prepareRelease } from './tooling/releases.mjs';

@@ -1,6 +1,6 @@
 /**
- * `npm test`: the build and the static checks, two at a time, then the tests; ends at the first failure, and the last lines say what failed and how to
- * run only that.
+ * `npm test` runs the build and the static checks, two at a time, and then the tests. It stops at the first failure,
+ * and its last lines report what failed and how to rerun only that.
  *
  *     npm test                                  what has to hold at every change, in less than five minutes on two processors
  *     npm test -- --all                         every file, seed and scene, and this build beside earlier releases: what CI runs

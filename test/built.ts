@@ -1,6 +1,6 @@
 /**
- * Worker threads cannot load TypeScript on Node 20, so tests that start threads hand them the built file. The code on
- * this side of the thread boundary is the source as everywhere. `npm test` builds first.
+ * Worker threads cannot load TypeScript on Node 20, so tests that start threads pass them the compiled file. The test's
+ * own thread runs the source as usual. `npm test` builds first.
  */
 import { existsSync } from 'node:fs';
 

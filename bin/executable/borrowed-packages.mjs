@@ -1,4 +1,7 @@
-/** What another processor needs instead of what is installed here: its Node and prebuilt native parts from the registry, and one addon compiled for it. */
+/**
+ * Obtains the replacements for the installed packages that another CPU architecture needs: its Node binary and prebuilt
+ * native packages from the registry, and one addon compiled for it.
+ */
 import { cpSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ROOT } from '../tooling/files.mjs';

@@ -1,4 +1,4 @@
-/** All files that the program needs at run time, as one packed file: boot.cjs reads it. */
+/** Packs all files that the program needs at run time into one archive, which boot.cjs reads. */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** The packages that stay outside of bundle/, with all that they need, by package-lock.json. */
+/** Lists the packages that stay outside bundle/, with their transitive dependencies according to package-lock.json. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../tooling/files.mjs';

@@ -1,6 +1,6 @@
 /**
- * What gRPC reflection serves: for each schema its descriptor, as buf makes it, and the names that are in it. Written as a
- * TypeScript file, so that it is compiled, packed and loaded like everything else.
+ * Generates the data that gRPC reflection serves: the descriptor of each schema, as built by buf, and the names that it
+ * contains. The output is a TypeScript file, so that it is compiled, packaged and loaded like all other code.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

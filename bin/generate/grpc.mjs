@@ -1,6 +1,6 @@
 /**
- * Messages, clients and service definitions from proto/ through buf and ts-proto. Works offline: the plugin is the
- * installed one, and the schemas import nothing from elsewhere.
+ * Generates messages, clients and service definitions from proto/ with buf and ts-proto. It works offline, because it
+ * uses the installed plugin and the schemas have no external imports.
  */
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

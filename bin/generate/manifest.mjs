@@ -1,4 +1,6 @@
-/** oclif.manifest.json from the compiled commands, so that `dcache` need not load every command to find one. */
+/**
+ * Generates oclif.manifest.json from the compiled commands, so that `dcache` need not load every command to find one.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../tooling/files.mjs';

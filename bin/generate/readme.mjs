@@ -1,8 +1,8 @@
 /**
- * The parts of README.md and docs/ that are made from the code: commands and configuration (from the manifest), errors, exit-codes (both from
- * src/base/errors.ts), metrics (src/base/metrics.ts), redis-commands and redis-absent (command-table.ts and unsupported-commands.ts in
- * src/redis/). Each stands between <!-- name --> and <!-- namestop -->; a part
- * whose markers are not there is left out.
+ * Generates the sections of README.md and docs/ that derive from the code: commands and configuration (from the
+ * manifest), errors and exit-codes (both from src/base/errors.ts), metrics (src/base/metrics.ts), redis-commands and
+ * redis-absent (command-table.ts and unsupported-commands.ts in src/redis/). Each section lies between <!-- name -->
+ * and <!-- namestop -->; a section whose markers are missing is skipped.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

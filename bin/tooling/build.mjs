@@ -1,4 +1,7 @@
-/** The build: src/ through the TypeScript compiler into dist/, and that into bundle/, only when something has changed. */
+/**
+ * Compiles src/ into dist/ with the TypeScript compiler and bundles the result into bundle/, but only if something has
+ * changed.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bundleCommonjs } from './bundle-commonjs.mjs';

@@ -1,6 +1,7 @@
 /**
- * The client library once more, as CommonJS, in bundle/commonjs: for Jest, bundlers and TypeScript projects that cannot `require` modules of the other
- * kind. Node itself can, and has dist/ for both, so that no program has two libraries.
+ * Builds a CommonJS copy of the client library in bundle/commonjs, for Jest, bundlers and TypeScript projects that
+ * cannot `require` ES modules. Node itself can, and uses dist/ for both module systems, so that no application loads
+ * the library twice.
  */
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * What `bin/dcache` runs: dist/ and most of the packages it uses in a few files instead of six hundred, in bundle/. Finding and
- * reading modules one by one was half of the processor time of starting a node. The library for programs stays as it is in dist/.
+ * Builds the bundle that `bin/dcache` runs: dist/ and most of its dependencies, as a few files in bundle/ instead of
+ * six hundred. Resolving and reading the modules individually took half of the CPU time of a node's startup. The client
+ * library stays unbundled in dist/.
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';

@@ -1,4 +1,6 @@
-/** The script and the style of each page for browsers, in bundle/page, so that a page can be one file that loads nothing. */
+/**
+ * Bundles the script and stylesheet of each web page into bundle/page, so that a page can be one self-contained file.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './files.mjs';

@@ -1,7 +1,7 @@
 /**
- * Developer programs written in TypeScript under test/ (benchmarks, the simulator) as one file that Node can run.
- * Packages stay outside, and so does src/: the program imports the compiled dist/, so that it runs the very code that
- * ships, worker threads included.
+ * Bundles a developer program written in TypeScript under test/ (a benchmark or the simulator) into one file that Node
+ * can run. Packages stay external, and so does src/: the program imports the compiled dist/, so that it runs exactly
+ * the code that ships, including worker threads.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join, relative, resolve, sep } from 'node:path';

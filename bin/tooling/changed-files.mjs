@@ -1,4 +1,4 @@
-/** What a developer has changed: in commits of his own, in files that are not committed yet, and in new ones. */
+/** Finds the files that a developer has changed: in local commits, in uncommitted edits, and as new files. */
 import { runCaptured } from './run.mjs';
 
 const BASE = 'origin/main';

@@ -1,4 +1,4 @@
-/** Installed packages: are they the ones that package-lock.json asks for, and `npm ci` when they are not. */
+/** Checks that the installed packages match package-lock.json, and runs `npm ci` if they do not. */
 import { existsSync, lstatSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './files.mjs';

@@ -1,4 +1,4 @@
-/** What the tools know about files: where the project is, what is in a folder, whether it has changed. */
+/** File helpers for the tools: the project root, directory listings and change detection. */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * The programs of earlier releases, for `npm run test:release`: each in a folder of its own, as it was built from the history of this clone, or as
- * its package has it (DCACHE_RELEASES). Folders are kept for the next run.
+ * Provides earlier releases for `npm run test:release`. Each has its own directory, and is either built from the
+ * history of this clone or taken from its package (DCACHE_RELEASES). The directories are kept for the next run.
  */
 import {
   existsSync,

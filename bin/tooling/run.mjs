@@ -1,4 +1,4 @@
-/** Child processes of the tools. */
+/** Runs child processes for the tools. */
 import { spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { join } from 'node:path';

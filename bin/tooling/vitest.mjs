@@ -1,4 +1,4 @@
-/** Runs tests, and says of those that fail how to run them alone. */
+/** Runs tests, and prints how to rerun the failed ones on their own. */
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { ROOT } from './files.mjs';

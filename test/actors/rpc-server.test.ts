@@ -1,4 +1,4 @@
-/** What a cluster is asked for before all of its nodes know hashes, or databases. */
+/** Tests requests that arrive before all nodes of a cluster support hashes or databases. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { DATABASES_CLUSTER_VERSION, HASHES_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { NODE_AUTH_CONTEXT } from '../../src/service/access.js';

@@ -1,4 +1,4 @@
-/** The data sides of three nodes, RS(2,1), with real cores and stores, on virtual time. */
+/** Tests the data sides of three nodes with RS(2,1), using real cores and stores in virtual time. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../src/cluster/slots.js';

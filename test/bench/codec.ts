@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- codec`: the erasure codec by operation, size and code, with the addon's own `encode` beside it, and what it takes of
- * the main thread to have segments rebuilt here and in the pool. Options: --json for programs, --code=3,2 for one code only.
+ * `npm run bench -- codec` measures the erasure codec by operation, size and code, compared with the addon's own
+ * `encode`. It also measures the main-thread cost of rebuilding segments inline and in the pool. Options: --json for
+ * programs, --code=3,2 for one code only.
  */
 import { performance } from 'node:perf_hooks';
 import { CodecPool } from '../../src/threads/codec-pool/codec-pool.js';

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- collections`: what commands cost at a thousand elements and at a million, where they are decided: script engine and store of one node,
- * without network and log. Redis, where it is installed, tells its own time for the same commands. Members have 8 bytes.
+ * `npm run bench -- collections` measures the cost of commands on collections of a thousand and of a million elements.
+ * It covers only their execution, in the script engine and store of one node, without network or log. If Redis is
+ * installed, it reports its own time for the same commands. Members are 8 bytes long.
  *
  *   --memory     instead: what five nodes of ecc mode, RS(3,2), hold for sets and sorted sets
  */

@@ -1,13 +1,14 @@
 /**
- * `npm run bench -- compression`: what a cluster saves that compresses its values, beside Redis with as many copies as it takes to lose two, and what
- * that costs a request. Sessions, REST answers and HTML are made up. Options:
+ * `npm run bench -- compression` measures the memory that compression saves a cluster, compared with Redis with enough
+ * copies to tolerate two failures, and the cost per request. The sessions, REST responses and HTML are synthetic.
+ * Options:
  *
  *   --from=64mb --to=128mb     how much of values there is, before and after
  *   --values=FILE              a JSON list of texts instead: each counts as often as it takes
  *   --only=memory|cost
  *   --rounds=5                 for the cost
  *
- * RS(3,2) on five nodes. Linux, and redis-server.
+ * The cluster has five nodes with RS(3,2). The benchmark requires Linux and redis-server.
  */
 import { parseArgs } from 'node:util';
 import { describeMachine } from '../../src/bench/run/machine.js';

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- ecc`: ecc mode on real processes, beside raft mode with as many nodes in the same run. Bytes that the cluster
- * holds for an entry, and what endless overwriting costs; requests a second, their latencies and processor time; how long event loops are
- * held up; the longest stall when a node is killed, and when it is stopped and taken back as planned; what many groups cost. Options:
+ * `npm run bench -- ecc` compares ecc mode with Raft mode on the same number of real processes, in one run. It measures
+ * the cluster's bytes per entry and the cost of continuous overwrites; ops/s, latency and CPU time; event-loop delay;
+ * the longest stall when a node is killed, and when it is gracefully stopped and rejoins; and the cost of many groups.
+ * Options:
  *
  *   --quick                       fewer entries, rounds and sizes: minutes instead of a good half hour
  *   --only=memory|groups|overwrite|speed|loop|stall|handover    one part, or several with commas between them
@@ -9,7 +10,7 @@
  *   --entries=10000,100000        memory at these numbers of entries; groups and overwrite at the first of them
  *   --json                        one JSON object instead of tables
  *
- * The largest clusters take 6 GiB of memory, and raft mode as much of the disk.
+ * The largest clusters need 6 GiB of memory, and Raft mode needs as much disk space.
  */
 import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';

@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- figures`: the table of README and docs/reference/performance.md. What one program gets from dcache by the clients that people use, beside Redis
- * alone, Redis with a replica that each set waits for, memcached and etcd: sets and gets of 100 bytes on one connection, with 1, 8 and 64 in flight and 16
- * in a pipeline, and the processor time of all nodes for each. Whoever is not installed is left out. Systems take turns within each round. Linux only. Options:
+ * `npm run bench -- figures` produces the table in the README and docs/reference/performance.md. It measures what one
+ * application gets from dcache through common clients, compared with standalone Redis, Redis with a replica that each
+ * set waits for, memcached and etcd. The load is sets and gets of 100 bytes on one connection, with 1, 8 and 64 in
+ * flight and in pipelines of 16. It also reports the CPU time of all nodes per request. Systems that are not installed
+ * are skipped, and the others alternate within each round. Linux only. Options:
  *
  *   --rounds=5 --ms=1000       of each client with each kind of load
  *   --mode=raft                three nodes of raft mode, and Redis with `appendfsync always`

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- full-cache`: three nodes at their memory caps with `--eviction lru`, while clients of the Redis port write and read strings, hashes,
- * large values, counters in scripts and keys with times to live, several times as much as fits. Prints once a minute what each node leads, and what its
- * process takes beside the cap. Fails if in the end a node leads a tenth more or less than the others. Options:
+ * `npm run bench -- full-cache` runs three nodes at their memory limits with `--eviction lru`. Redis clients write and
+ * read strings, hashes, large values, counters in scripts and keys with TTLs, several times more than fits. Once a
+ * minute it prints the data that each node is primary for, and its process memory next to the limit. It fails if, at
+ * the end, a node is primary for a tenth more or less than the others. Options:
  *
  *   --minutes=60  --mode=ecc|raft  --max-memory=200mb  --clients=24
  *   --json        one JSON object at the end instead of lines

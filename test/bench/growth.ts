@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- growth`: five nodes of ecc mode on real processes become ten while a client sends a fifth of the requests that they can take.
- * What it sees before, while places move, and after; how long that takes; what each node has then. Options:
+ * `npm run bench -- growth` grows an ecc mode cluster of real processes from five nodes to ten, while a client sends a
+ * fifth of their maximum request rate. It reports what the client sees before, during and after the rebalancing, how
+ * long that takes, and what each node holds afterwards. Options:
  *
  *   --keys=100000        of 1 KiB, written before
  *   --rate=500           requests a second, instead of a fifth of what is measured

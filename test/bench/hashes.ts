@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- hashes`: what fields of hashes cost in the store, beside strings with the same bytes in the same run. Names have 8 bytes, values 100.
- * Processor time is that of the store alone; nodes and network come on top.
+ * `npm run bench -- hashes` measures the cost of hash fields in the store, compared with strings of the same bytes in
+ * the same run. Names are 8 bytes long and values 100. The CPU time covers only the store, and excludes the node and
+ * the network.
  */
 import { cpus } from 'node:os';
 import { Prng } from '../../src/base/prng.js';

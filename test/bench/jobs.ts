@@ -1,5 +1,6 @@
 /**
- * `npm run bench -- jobs`: BullMQ on three nodes of raft mode, beside Redis with `appendfsync always`; they take turns. BullMQ is found by NODE_PATH.
+ * `npm run bench -- jobs` runs BullMQ alternately on three nodes in Raft mode and on Redis with `appendfsync always`.
+ * BullMQ is resolved through NODE_PATH.
  *
  *   --jobs=10000 --rounds=3    added by thousands, and then worked by 50 workers at all nodes
  *   --remove                   instead: `drain` and `clean` of so many, while another client asks for another key

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- links`: a data link beside bidirectional grpc-js streams that carry the same messages, by size. Both ends are in
- * this process, on one thread. --json for programs.
+ * `npm run bench -- links` compares a data link with bidirectional grpc-js streams that carry the same messages, by
+ * message size. Both ends run on one thread of this process. --json for programs.
  */
 import { Client, credentials, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { openDataLinks } from '../../src/links/data/data-links.js';

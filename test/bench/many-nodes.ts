@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- many-nodes`: what the Raft leader has to do in clusters that no single machine could run, on virtual time: while nothing
- * happens, after a third of the nodes is lost, when they are back, and while one node in ten is added. Options:
+ * `npm run bench -- many-nodes` measures the Raft leader's work, in virtual time, in clusters too large for one
+ * machine: while idle, after a third of the nodes fail, when they return, and while one node in ten is added. Options:
  *
  *   --nodes=12,30,99,300       one cluster after the other
  *   --groups=4000              of each; by default 40 places a node

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- near`: this process reads 100,000 keys of 100 bytes, drawn by Zipf (0.99), with 50 reads under way; for each 99 of them another
- * process writes a key that is drawn alike. With near caches on three nodes of ecc mode, and with ioredis on Redis; they take turns. Then what
- * holders cost writers. Options: --rounds=5 --seconds=5: with less, it is the compiler that is measured at the nodes.
+ * `npm run bench -- near` reads 100,000 keys of 100 bytes from this process, with a Zipf (0.99) distribution and 50
+ * reads in flight. For every 99 reads, another process writes a key from the same distribution. It alternates between
+ * near caches on three nodes in ecc mode and ioredis on Redis, and then measures what near caches cost writers.
+ * Options: --rounds=5 --seconds=5; shorter runs measure the nodes' JIT compiler instead.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';

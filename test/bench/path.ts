@@ -1,8 +1,9 @@
 /**
- * `npm run bench -- path`: what dcache costs a machine, beside Redis alone and Redis with a replica that each set waits for. Three nodes with
- * RS(2,1): processor time while nothing happens, memory beside the data, and a set and a get of 100 bytes over the Redis protocol, one at a
- * time and 16 in a pipeline, by clients that know one Redis and by those that know Redis Cluster; and what three processes take that only pass on the messages, which is the least that Node can do. Without redis-server
- * only these two are measured. Linux only. Options:
+ * `npm run bench -- path` measures the resource use of dcache, compared with standalone Redis and Redis with a replica
+ * that each set waits for. On three nodes with RS(2,1) it measures idle CPU time, memory overhead, and sets and gets of
+ * 100 bytes over the Redis protocol, singly and in pipelines of 16, from standalone and Redis Cluster clients. It also
+ * measures three processes that only relay the messages, which is the lower bound for Node. Without redis-server, only
+ * dcache and those processes are measured. Linux only. Options:
  *
  *   --quick                    short turns, and 5 idle seconds instead of 20
  *   --rounds=5                 of each system with each kind of load

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- persist`: sets a second of three nodes, RS(2,1), with each setting of --persist, beside Redis with each `appendfsync`. 50 connections,
- * 100,000 keys; systems take turns, and each is loaded for a minute in all, so that images are cut and Redis rewrites its file. Linux only.
+ * `npm run bench -- persist` measures the sets per second of three nodes with RS(2,1) for each setting of --persist,
+ * compared with Redis for each `appendfsync`. It uses 50 connections and 100,000 keys. The systems alternate, and each
+ * is under load for one minute in total, so that dcache writes images and Redis rewrites its AOF. Linux only.
  *
  *   --rounds=6 --seconds=10 --value-bytes=100
  *   --kills=10 --mib=2048     instead: five nodes with so many values are killed together under 32 writers, so often with each setting

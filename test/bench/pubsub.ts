@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- pubsub`: one publisher, and subscribers of its channel spread over three nodes, beside one Redis. They take turns. The next
- * messages are sent when all subscribers have the ones before. Options:
+ * `npm run bench -- pubsub` measures one publisher whose subscribers are spread over three nodes, alternating with one
+ * Redis. The next messages are sent when all subscribers have received the previous ones. Options:
  *
  *   --rounds=5 --seconds=2     of each
  *   --subscribers=1000

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- raft`: requests a second and their latencies on a raft cluster of three real processes, through the client
- * library (a Session stream) and through unary calls, 100-byte values, durable writes and linearizable reads. Options:
+ * `npm run bench -- raft` measures ops/s and latency on a Raft cluster of three real processes, through the client
+ * library (a Session stream) and through unary calls. It uses 100-byte values, durable writes and linearizable reads.
+ * Options:
  *
  *   --etcd           beside it, in the same run, a 3-node etcd (Debian: apt-get install etcd-server), and the ratios
  *   --json           one JSON object instead of tables

@@ -1,8 +1,11 @@
 /**
- * `npm run bench -- recovery`: a node of RS(3,2) on real processes is killed and started again, first while nobody else wants anything, then under
- * a load of sets, and paused for 5 s with its memory, under that load too. How long until everything is redundant again, MB/s of segments
- * for data and for parity holders beside those of the codec and of a data link in the same run, bytes sent and kept, processor
- * time of the nodes, sets that go on meanwhile. Without clients the rates say what a refill can do; with them, the sets what it leaves. Options:
+ * `npm run bench -- recovery` kills and restarts a node of an RS(3,2) cluster of real processes, first while idle and
+ * then under a load of sets. It also pauses the node for 5 s under that load, so that it keeps its memory.
+ *
+ * It reports the time until the cluster is fully redundant; the segment throughput in MB/s for data and parity holders,
+ * next to that of the codec and of a data link in the same run; the bytes sent and kept; the nodes' CPU time; and the
+ * sets served meanwhile. Without clients, the rates show how fast a resync can be. With clients, the sets show the
+ * capacity that it leaves. Options:
  *
  *   --mib=1024        bytes of values in the cluster
  *   --only=quiet      one of quiet, killed, paused; more than one with commas

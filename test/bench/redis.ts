@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- redis`: dcache through its listener for the Redis protocol, beside Redis alone and Redis with a replica that each set
- * waits for. The same requests for all, from one generator in a process of its own: sets and gets, one at a time and 16 in a pipeline.
- * Systems take turns in each round. Without redis-server dcache is measured alone. Options:
+ * `npm run bench -- redis` compares dcache's Redis listener with standalone Redis and Redis with a replica that each
+ * set waits for. One load generator in a separate process sends all of them the same requests: sets and gets, singly
+ * and in pipelines of 16. The systems alternate in each round. Without redis-server, only dcache is measured. Options:
  *
  *   --quick                    half a second a turn instead of two
  *   --rounds=5 --seconds=2     of each system with each kind of load

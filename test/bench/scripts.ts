@@ -1,5 +1,6 @@
 /**
- * `npm run bench -- scripts`: scripts as rate limiters and locks have them, beside INCR, at three nodes of each mode. They take turns. Options:
+ * `npm run bench -- scripts` compares typical rate limiter and lock scripts with INCR, alternating between them, on
+ * three nodes in each mode. Options:
  *
  *   --rounds=5 --seconds=1     of each
  *   --connections=50           spread over all nodes

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- session`: processor time of both ends of a Session, the client library and the client port of a node, in one process
- * with a cache that answers at once. Little else than processor time means anything on a machine that is shared. Options:
+ * `npm run bench -- session` measures the CPU time of both ends of a Session, the client library and a node's client
+ * port, in one process with a cache that replies immediately. On a shared machine, little other than CPU time is
+ * meaningful. Options:
  *
  *   --in-flight=64,512 --rounds=N --requests=N (a round)
  *   --json               one JSON object instead of a table

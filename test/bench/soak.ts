@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- soak`: a cluster under mixed load for a long time, with overwrites, expiry, a memory cap that is reached, and a node
- * killed every minute. Fails if anything that was acknowledged is missing, anything expired is there, or a history has no order; prints
- * what the nodes took from the machine over time. Options:
+ * `npm run bench -- soak` runs a cluster under mixed load for a long time, with overwrites and expiry, up to its memory
+ * limit, and kills a node every minute. It fails if an acknowledged write is missing, an expired key is present, or a
+ * history is not linearizable. It prints the nodes' resource use over time. Options:
  *
  *   --minutes=60  --mode=ecc|raft  --max-memory=96mb  --pause-ms=10   between two requests of a lane  --json=FILE   all samples
  */

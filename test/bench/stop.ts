@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- stop`: five nodes of RS(3,2) are filled, stopped by SIGTERM at the same moment, and started; then one of them alone. How long
- * the stop takes, how long from the start until they serve and until they are whole, what is sent between them, and how many values are not what they were.
+ * `npm run bench -- stop` fills five nodes with RS(3,2), stops them simultaneously with SIGTERM and restarts them, and
+ * then does the same with one node. It reports the shutdown time, the time from the start until the cluster serves and
+ * until it is fully redundant, the traffic between nodes, and the number of values that differ afterwards.
  *
  *   --mib=2048         bytes of values in the cluster
  *   --value-bytes=1024

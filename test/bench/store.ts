@@ -1,8 +1,9 @@
 /**
- * `npm run bench -- store [--json]`: what the segment store costs, beside a Map<string, Buffer> in the same run.
+ * `npm run bench -- store [--json]` measures the cost of the segment store, compared with a Map<string, Buffer> in the
+ * same run.
  *
- * Each part runs in a process of its own, so that one does not measure the other's garbage. Every store starts empty and
- * without a clock; keys are 8 digits unless said otherwise. The machine is named with the results.
+ * Each part runs in its own process, so that none measures another's garbage. Every store starts empty and without a
+ * clock. Keys have 8 digits unless stated otherwise. The results name the machine.
  */
 import { median } from '../../src/bench/measure/statistics.js';
 import { spawnSync } from 'node:child_process';

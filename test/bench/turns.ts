@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- turns`: the longest turn of a node's event loop for what works on much data at once, and how long others wait meanwhile. A node that does
- * not get round to its heartbeats in time is taken out. Linux only. Options:
+ * `npm run bench -- turns` measures a node's longest event-loop iteration during bulk operations, and how long other
+ * clients wait meanwhile. A node that misses its heartbeats is removed from its groups. Linux only. Options:
  *
  *   --mode=ecc|raft  --nodes=3  --keys=300000
  *   --clients=1      that set and get a key meanwhile

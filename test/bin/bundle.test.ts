@@ -1,4 +1,4 @@
-/** What `bin/dcache` runs, as the build has left it. */
+/** Tests the built bundle that `bin/dcache` runs. */
 import { isAscii } from 'node:buffer';
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';

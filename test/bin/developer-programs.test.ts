@@ -1,4 +1,7 @@
-/** Programs of the tests that run as one bundled file, and so may miss what lies beside their sources. */
+/**
+ * Tests the developer programs that run as one bundled file, and may therefore miss files that lie next to their
+ * sources.
+ */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

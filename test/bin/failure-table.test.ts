@@ -1,4 +1,4 @@
-/** docs/internals/testing.md lists which tests prove that each failure is borne: they have to be there. */
+/** Checks that the tests which docs/internals/testing.md lists as proof that each failure is tolerated exist. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';

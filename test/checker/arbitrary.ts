@@ -1,4 +1,4 @@
-/** Small histories of one key with answers at random, about half of them linearizable, for property tests. */
+/** Generates small single-key histories with random results for property tests. About half of them are linearizable. */
 import fc from 'fast-check';
 import type { KvCondition, KvInput, KvResult } from './kv-model.js';
 import type { Operation, OperationOutcome } from './operation.js';

@@ -1,6 +1,6 @@
 /**
- * The plain second checker, for histories of a handful of operations: every order of every choice of the operations,
- * tried against the definition. Shares nothing with the search but the model.
+ * A brute-force reference checker for histories of a handful of operations. It tests every order of every subset of the
+ * operations against the definition, and shares only the model with the search.
  */
 import type { Model } from './model.js';
 import type { Operation } from './operation.js';

@@ -1,6 +1,6 @@
 /**
- * Whether a whole history is linearizable. Keys are independent (linearizability is compositional: Herlihy and Wing
- * 1990, theorem 1), so each key is searched on its own.
+ * Checks whether a whole history is linearizable. Keys are independent (linearizability is compositional: Herlihy and
+ * Wing 1990, theorem 1), so each key is searched separately.
  */
 import type { Model } from './model.js';
 import { partitionByKey, type Operation } from './operation.js';

@@ -1,6 +1,6 @@
 /**
- * Checks a history file for a person: `node test/checker/run.mjs HISTORY [--html OUT.html] [--max-steps N]`.
- * A file with the header of `history-file.ts` is read as such, anything else as a Jepsen log of one register.
+ * Checks a history file from the command line: `node test/checker/run.mjs HISTORY [--html OUT.html] [--max-steps N]`. A
+ * file with the header of `history-file.ts` is read in that format, and any other file as a Jepsen log of one register.
  *
  * Exit codes: 0 linearizable, 1 violation, 2 the file or the arguments cannot be used, 3 undecided.
  */

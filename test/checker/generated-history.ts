@@ -1,6 +1,6 @@
 /**
- * Histories of a correct store under concurrent clients, from one seed, and ways to spoil them. Every value that is set is
- * unique, as it is in the histories of the simulator.
+ * Generates histories of a correct store under concurrent clients from one seed, and provides ways to corrupt them.
+ * Every written value is unique, as in the simulator's histories.
  */
 import { Prng } from '../../src/base/prng.js';
 import { kvModel, type KvInput, type KvResult, type KvState } from './kv-model.js';

@@ -1,4 +1,4 @@
-/** How the inputs and results of each model are read from parsed JSON. Written, they are themselves. */
+/** Decodes the inputs and results of each model from parsed JSON. They are written as they are, without encoding. */
 import {
   asObject,
   booleanField,

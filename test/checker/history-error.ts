@@ -1,4 +1,4 @@
-/** A history file that cannot be read: where, and what is expected there. */
+/** The error for an unreadable history file. It gives the location and what was expected there. */
 export class HistoryFormatError extends Error {
   override readonly name = 'HistoryFormatError';
 

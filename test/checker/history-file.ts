@@ -1,6 +1,6 @@
 /**
- * Histories as JSON lines. The first line names the format and the model, every other line is one event; the order of the
- * lines is the order of the events. A file may end anywhere: an operation without a return is of unknown outcome.
+ * Reads and writes histories as JSON lines. The first line names the format and the model, and each further line is one
+ * event, in the order of the events. A file may end anywhere: an operation without a return has an unknown outcome.
  *
  *   {"format":"dcache-history","version":1,"model":"kv"}
  *   {"type":"invoke","id":0,"client":"c1","key":"k","input":{"type":"set","value":"a"},"timeMs":3}
@@ -9,7 +9,7 @@
  *   {"type":"unknown","id":2,"timeMs":9}
  *
  * `id` is an integer that is unique in the file. Inputs and results are those of the model (`kv-model.ts`,
- * `register-model.ts`). Times are for people.
+ * `register-model.ts`). Times are informational only.
  */
 import type { HistoryCodec } from './history-codec.js';
 import { HistoryFormatError } from './history-error.js';

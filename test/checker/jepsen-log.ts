@@ -1,12 +1,12 @@
 /**
- * Reads histories of one register in the text form of Jepsen's log, as in Porcupine's test data:
+ * Reads single-register histories in the text format of Jepsen's log, as in Porcupine's test data:
  *
  *   INFO  jepsen.util - 3   :invoke :cas    [1 4]
  *   INFO  jepsen.util - 3   :ok     :cas    [1 4]
  *
- * `:ok` is done. `:fail :cas [..]` is done, without a match. `:info`, a missing return and anything that timed out are
- * unknown, since the request may still be on its way; any other `:fail` is definitely not done. Lines of other
- * loggers and of Jepsen's nemesis are no operations and are passed over.
+ * `:ok` means done. `:fail :cas [..]` means done, without a match. `:info`, a missing return and any timeout mean
+ * unknown, since the request may still be in flight. Any other `:fail` means definitely not done. Lines from other
+ * loggers and from Jepsen's nemesis are not operations and are skipped.
  */
 import { HistoryFormatError } from './history-error.js';
 import type { Operation } from './operation.js';

@@ -1,6 +1,6 @@
 /**
- * Reading fields of parsed JSON, for the codecs of histories. Every function throws `FieldError` with what it expected, to
- * which the reader of the file adds the line.
+ * Reads fields of parsed JSON for the history codecs. Every function throws a `FieldError` that says what it expected;
+ * the file reader adds the line number.
  */
 
 export class FieldError extends Error {

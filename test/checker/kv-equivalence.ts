@@ -1,7 +1,7 @@
 /**
- * Which states and inputs of a key nobody can tell apart, given the answers that are to be explained. A value that no
- * client saw, and that cannot become one by appending, is as good as any other such value; without this, some ten
- * lost appends and sets make an exponential number of states.
+ * Determines which states and inputs of a key are indistinguishable, given the results to be explained. A value that no
+ * client saw, and that no append can turn into one that a client saw, is equivalent to any other such value. Without
+ * this, about ten appends and sets with lost replies produce an exponential number of states.
  */
 import { bytesOf, type KvInput, type KvResult, type KvState } from './kv-model.js';
 import type { Equivalence } from './model.js';

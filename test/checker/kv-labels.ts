@@ -1,4 +1,4 @@
-/** Short labels of Kv operations, for pictures and messages. */
+/** Formats short labels of Kv operations for diagrams and messages. */
 import { assertNever } from '../../src/base/assert.js';
 import type { KvCondition, KvInput, KvResult } from './kv-model.js';
 

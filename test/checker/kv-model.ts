@@ -1,11 +1,13 @@
 /**
- * One key of dcache: get, inspect, set and delete (with conditions), incr, append, and the version of the value.
+ * Models one key of dcache: get, inspect, set and delete (with conditions), incr, append, and the version of the value.
  *
- * The rule of versions: a successful put gets a version greater than every earlier one of its key, deleted values included.
- * A client may not have seen the version of a put (its answer was lost, or it did not ask). The model then keeps the set of
- * versions that are still possible, a lower bound and the excluded ones, and narrows it when an operation tells.
+ * A successful put gets a version greater than every earlier version of its key, including those of deleted values. A
+ * client may not have seen the version of a put, because the reply was lost or it did not request the version. The
+ * model then tracks the versions that are still possible, as a lower bound and a set of exclusions, and narrows them
+ * when an operation reveals more.
  *
- * Issue 4 (requests with an identity) extends this by new kinds of input; `step` is the only place that gives them meaning.
+ * `step` is the only place that gives inputs their meaning, so new kinds of input, such as requests with an identity,
+ * are added there.
  */
 import { assertNever, InvariantViolation } from '../../src/base/assert.js';
 import { kvEquivalence } from './kv-equivalence.js';

@@ -1,5 +1,5 @@
 /**
- * The order that answers tell, such as that of versions: what is taken before what.
+ * Tracks the order that results reveal, such as the order of versions, which determines what must be linearized first.
  */
 import type { Operation } from './operation.js';
 

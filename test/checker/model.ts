@@ -1,8 +1,8 @@
 /**
- * A sequential specification of one key: what the checker knows about the system it checks.
+ * A sequential specification of one key, which is all that the checker knows about the system under test.
  *
- * A state may stand for a set of concrete states that no operation has told apart yet (the version of a write whose answer
- * was lost, for example).
+ * A state may represent a set of concrete states that no operation has distinguished yet, for example the possible
+ * versions of a write whose reply was lost.
  */
 import type { Operation } from './operation.js';
 

@@ -1,6 +1,6 @@
 /**
- * The numbers 0..count-1 in order, from which some are taken out for a while: a doubly linked list in two arrays. What was
- * taken out last is put back first, and finds its neighbours as it left them (Knuth's dancing links).
+ * An ordered list of the numbers 0..count-1 that supports temporary removal, stored as a doubly linked list in two
+ * arrays. The item removed last is restored first, and so finds its neighbours unchanged (Knuth's dancing links).
  */
 export class OpenList {
   readonly count: number;

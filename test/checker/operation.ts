@@ -1,9 +1,9 @@
 /**
- * What a client asked for and what it saw: the material of a linearizability check.
+ * Defines the input of a linearizability check: what a client requested and what it observed.
  *
- * Order is decided by *places*, not by times: every invocation and every return has a place in one order of events, and
- * operation A precedes B if A returned at a lower place than B was invoked. Times in milliseconds are for people only, since
- * on virtual time many events share one millisecond.
+ * Order is determined by *places* (positions in one total order of events), not by times. Every invocation and every
+ * return has a place, and operation A precedes B if A returned at a lower place than B was invoked. Times in
+ * milliseconds are informational only, since in virtual time many events share one millisecond.
  */
 
 /** The three outcomes of a request, as the client saw them. */

@@ -1,6 +1,6 @@
 /**
- * Where everything stands in a timeline: a row a client, events at columns in their order (not to scale in time, so that
- * the interesting part is not squeezed), columns wide enough for the labels, and a point on each linearized bar.
+ * Lays out a timeline. Each client has a row, and events occupy columns in their order, not to a time scale, so that
+ * the interesting part is not squeezed. Columns are wide enough for their labels, and each linearized bar has a point.
  * Lengths are in CSS pixels.
  */
 import type { Operation } from './operation.js';

@@ -1,6 +1,6 @@
 /**
- * The style of the picture of a violation: system fonts, light and dark, from phone to wide screen. A timeline that is
- * scrolled starts at its right end (`direction`), since that is where the failure is.
+ * The stylesheet of the violation diagram. It uses system fonts, and supports light and dark mode and widths from phone
+ * to wide screen. A scrolling timeline starts at its right end (`direction`), where the failure is.
  */
 export const PICTURE_STYLE = `
 :root { color-scheme: light dark; --page:#fbfbfa; --card:#fff; --ink:#1d2327; --soft:#5d6870; --line:#d9dee2;

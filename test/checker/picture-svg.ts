@@ -1,4 +1,7 @@
-/** Draws a laid-out timeline as SVG. Colours are classes of the page's style, so that one drawing serves light and dark. */
+/**
+ * Draws a laid-out timeline as SVG. Colours come from the page's CSS classes, so that one drawing works in light and
+ * dark mode.
+ */
 import { BAR_HEIGHT, BAR_TOP, POINT_RADIUS, type Bar, type Layout } from './picture-layout.js';
 
 export function escapeHtml(text: string): string {

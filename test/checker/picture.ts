@@ -1,6 +1,6 @@
 /**
- * The picture of a violation: one HTML page that needs nothing else. For each key it shows the smallest contradiction,
- * then what happened around it, and in words where the longest linearization ends and why nothing can follow.
+ * Renders a violation as one self-contained HTML page. For each key it shows the minimal counterexample and the
+ * surrounding operations, and explains where the longest linearization ends and why no operation can follow.
  */
 import type { Model } from './model.js';
 import type { Operation } from './operation.js';

@@ -1,6 +1,6 @@
 /**
- * The plain second Kv model: every state is concrete, and a put whose version nobody saw makes one state for each
- * version up to `maxVersion`. Equal to the real one as long as no history needs a greater version.
+ * A simple reference Kv model. Every state is concrete, and a put whose version was not observed yields one state for
+ * each version up to `maxVersion`. It is equivalent to the real model as long as no history needs a greater version.
  */
 import { kvModel, type KvInput, type KvResult } from './kv-model.js';
 import type { Model } from './model.js';

@@ -1,6 +1,6 @@
 /**
- * Records a history while clients run. Events are ordered as they are recorded, which is the real order when all clients
- * share one process: record an invocation before the request is sent and a return after the answer came in.
+ * Records a history while clients run. Events are ordered as they are recorded, which is the real order if all clients
+ * share one process. Record an invocation before the request is sent, and a return after the reply has arrived.
  */
 import { assert } from '../../src/base/assert.js';
 import type { Operation, OperationOutcome } from './operation.js';

@@ -1,4 +1,7 @@
-/** One register that is read, written and compared-and-set; null at the start. The model of Jepsen's etcd histories. */
+/**
+ * Models one register with read, write and compare-and-set, initially null. This is the model of Jepsen's etcd
+ * histories.
+ */
 import { assertNever, InvariantViolation } from '../../src/base/assert.js';
 import type { Model } from './model.js';
 

@@ -1,17 +1,20 @@
 /**
- * The search for a linearization of one key's operations: Wing and Gong's depth-first search with Lowe's memory of seen
- * configurations (G. Lowe, "Testing for linearizability", 2017). A configuration is (operations linearized, state).
+ * Searches for a linearization of one key's operations, using Wing and Gong's depth-first search with Lowe's
+ * memoization of configurations (G. Lowe, "Testing for linearizability", 2017). A configuration is (operations
+ * linearized, state).
  *
- * What is done beyond the paper, all of it to keep operations of unknown outcome from multiplying the configurations:
- * - Such operations are optional, so a configuration is dropped when one was seen with the same answered operations, a
+ * These extensions to the paper all keep operations with an unknown outcome from multiplying the configurations:
+ * - Such operations are optional, so a configuration is pruned if one was seen with the same answered operations, a
  *   covering state and a *subset* of the optional ones.
- * - Answers that tell their order (versions) are linearized in that order; where real time has another, none can exist.
- * - An answered operation that fits the state and leaves it alone is linearized at once, without alternatives.
- * - Of interchangeable optional operations only the earliest unused one is tried; one that changes nothing, or that
- *   is overwritten by the next before anybody looked, is not tried.
+ * - Results that reveal their order (versions) are linearized in that order. If real time contradicts it, no
+ *   linearization exists.
+ * - An answered operation that matches the state and does not change it is linearized immediately, without
+ *   alternatives.
+ * - Among interchangeable optional operations, only the earliest unused one is tried. One that changes nothing, or that
+ *   the next one overwrites before any read, is not tried.
  *
- * The answered operations are kept in the order of invocation, as the number of the first one missing (`low`) and a bit
- * set of those linearized ahead of it. The bit set is as wide as the concurrency, not as the history.
+ * The answered operations are kept in invocation order, as the index of the first one missing (`low`) and a bit set of
+ * those linearized ahead of it. The width of the bit set depends on the concurrency, not on the length of the history.
  */
 import { assert } from '../../src/base/assert.js';
 import type { Equivalence, Model } from './model.js';

@@ -1,6 +1,6 @@
 /**
- * Lowe's memory of configurations, extended to optional operations: of the configurations that linearized the same answered
- * operations, only those are kept that no other one covers with fewer optional operations used.
+ * Implements Lowe's memoization of configurations, extended to optional operations. Among configurations that
+ * linearized the same answered operations, it keeps only those that no other one covers with fewer optional operations.
  */
 export interface SeenConfiguration<State> {
   /** Bit set of the optional operations used. */

@@ -1,13 +1,14 @@
 /**
- * Cuts a violation down to what contradicts itself, by two steps that keep "not linearizable" meaningful for the whole:
+ * Shrinks a violation to a minimal counterexample, in two steps that each keep "not linearizable" valid for the whole
+ * history:
  *
- * 1. The history is cut at the first place where it is not linearizable (every prefix of a linearizable history is
- *    linearizable, so the place is found by halving).
- * 2. Answers are forgotten: an operation whose answer is forgotten may take effect at any time after its invocation, or
- *    never. What is still not linearizable needs only the answers that are left. Operations themselves are never
- *    removed, since without a write its readers would seem to be wrong.
+ * 1. The history is truncated at the first position where it is not linearizable. Every prefix of a linearizable
+ *    history is linearizable, so a binary search finds that position.
+ * 2. Results are discarded. An operation without a result may take effect at any time after its invocation, or never,
+ *    so a history that is still not linearizable depends only on the remaining results. Operations themselves are never
+ *    removed, because without a write its readers would appear wrong.
  *
- * The second step is delta debugging (Zeller and Hildebrandt, 2002) down to answers each of which is needed.
+ * The second step uses delta debugging (Zeller and Hildebrandt, 2002) until every remaining result is necessary.
  */
 import { assert } from '../../src/base/assert.js';
 import type { KeyFailure } from './check.js';

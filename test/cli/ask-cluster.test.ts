@@ -1,4 +1,4 @@
-/** Commands that change something, when a connection breaks under them. */
+/** Tests mutating commands whose connection breaks while they are in flight. */
 import { expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { addNode } from '../../src/grpc/cluster-client.js';

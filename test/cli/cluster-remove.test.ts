@@ -1,4 +1,4 @@
-/** `dcache cluster remove` at a node whose answers are made up. */
+/** Tests `dcache cluster remove` against a fake node. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';

@@ -1,4 +1,4 @@
-/** What the framework of the command line would do by itself, and is not to do. */
+/** Tests that unwanted default behaviours of the CLI framework are disabled. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

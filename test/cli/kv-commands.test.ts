@@ -1,4 +1,6 @@
-/** The kv commands as a person and a script meet them, against a real node; test/process/shells.test.ts has those that are about pipes. */
+/**
+ * Tests interactive and scripted use of the kv commands against a real node. test/process/shells.test.ts covers pipes.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';

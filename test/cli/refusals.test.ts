@@ -1,4 +1,4 @@
-/** What a person types wrong, before any cluster is asked: the message, and the exit code for scripts. */
+/** Tests usage errors that are detected before any cluster is contacted: the message, and the exit code for scripts. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Status reports of clusters of three nodes, for tests of what is shown of them. */
+/** Sample status reports of three-node clusters, for tests of how they are displayed. */
 import type { ClusterReport, EccNodeReport, NodeReport, TransferReport } from '../../src/reports/cluster-report.js';
 import type { ClusterMap } from '../../src/cluster/map/cluster-map.js';
 import { reportMap } from '../../src/cluster/map/map-report.js';

@@ -1,4 +1,4 @@
-/** `tls init`, as people type it: at first, once more for another node, and when certificates are to be renewed. */
+/** Tests `tls init` as an operator runs it: initially, again for another node, and to renew certificates. */
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, unlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
-/** Programs that ask for everything at once: requests wait in the client until there is room for them. */
+/**
+ * Tests applications that issue all their requests in one burst. The requests queue in the client until there is
+ * capacity.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { LIMITS } from '../../src/base/limits.js';

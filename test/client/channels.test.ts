@@ -1,4 +1,4 @@
-/** `publish` and `subscribe` of the library, with real ports of nodes. */
+/** Tests the client library's `publish` and `subscribe` against real node ports. */
 import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';

@@ -1,4 +1,4 @@
-/** Which node the client talks to, and how requests travel. */
+/** Tests which node the client connects to, and how requests are routed. */
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** ecc mode: which node the client sends a request to, when every node leads a part of the slots. */
+/** Tests client routing in ecc mode, where each node is primary for a part of the slots. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/client/client.js';

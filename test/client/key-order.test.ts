@@ -1,4 +1,4 @@
-/** Writes of one client to one key, of which an earlier one takes longer. */
+/** Tests the order of one client's writes to one key when an earlier write takes longer. */
 import { afterEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { DcacheError } from '../../src/base/errors.js';

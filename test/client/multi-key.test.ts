@@ -1,4 +1,4 @@
-/** Calls about many keys: their time, and what a part of their answers keeps alive. */
+/** Tests multi-key calls: their timeouts, and the memory that a part of their results retains. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec } from '../../src/client/codec.js';

@@ -1,4 +1,4 @@
-/** The two ways from a client to one node. */
+/** Tests the two transports from a client to a node: the link and the Session. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { FirstCluster } from '../../src/grpc/cluster-bond.js';
 import { type Dialer, PLAIN } from '../../src/security/dialer.js';

@@ -1,4 +1,4 @@
-/** Options as JavaScript programs bring them along from other libraries. */
+/** Tests options that JavaScript applications carry over from other libraries. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';

@@ -1,4 +1,4 @@
-/** What the client does, and tells, when a request is not simply answered. */
+/** Tests what the client does and reports when a request gets no normal reply. */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';

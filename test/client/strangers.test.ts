@@ -1,4 +1,4 @@
-/** A client whose cluster has lost an address to another cluster. */
+/** Tests a client after another cluster has taken over one of its cluster's addresses. */
 import { afterEach, expect, test } from 'vitest';
 import { bondTo } from '../../src/grpc/cluster-bond.js';
 import { SessionClient } from '../../src/grpc/session/session-client.js';

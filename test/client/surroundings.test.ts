@@ -1,4 +1,4 @@
-/** Programs that keep the event loop for themselves, stop the clock, or throw in listeners. */
+/** Tests the client in applications that block the event loop, fake the timers, or throw in listeners. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterEach, beforeAll, expect, test } from 'vitest';

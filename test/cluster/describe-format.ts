@@ -1,4 +1,7 @@
-/** What every format of the cluster room must keep: round trips, and MalformedBytes for anything else. */
+/**
+ * Defines the tests that every format of the cluster module must pass: it round-trips, and throws `MalformedBytes` for
+ * any other input.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MalformedBytes } from '../../src/base/byte-reader.js';

@@ -1,10 +1,11 @@
 /**
- * A cluster of nothing but leases and maps on virtual time, from one seed: real planner, monitor, lease holders and map commands
- * behind a network that loses, delays and overtakes, clocks that drift, nodes that pause and die, leaders that are deposed without
- * knowing it, links that break, primaries that let go or do not, nodes that say that they are leaving.
+ * Simulates only the leases and maps of a cluster, in virtual time and from one seed. The planner, monitor, lease
+ * holders and map commands are real. The network drops, delays and reorders messages, clocks drift, nodes pause and
+ * crash, leaders are deposed without knowing it, links break, primaries may or may not release their groups, and nodes
+ * announce that they are leaving.
  *
- * After every step it checks I4: at most one node would answer a read of a partition, and a primary that is taken out holds no lease; and
- * that a holder comes back only to what has been let go of.
+ * After every step it checks I4: at most one node would serve a read of a partition, and a removed primary holds no
+ * lease. It also checks that a holder returns only to a partition that has been released.
  */
 import { assert } from '../../src/base/assert.js';
 import { Prng } from '../../src/base/prng.js';

@@ -1,4 +1,7 @@
-/** Random commands, planned from the map as it is or as it was, keep what the fields of the map promise. */
+/**
+ * Tests that random commands, planned from the current map or an earlier one, preserve the invariants of the map's
+ * fields.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { applyMapCommand } from '../../src/cluster/map/apply-map-command.js';

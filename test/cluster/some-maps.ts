@@ -1,4 +1,4 @@
-/** Maps, groups and members of ecc mode for tests. */
+/** Test fixtures for the maps, groups and members of ecc mode. */
 import fc from 'fast-check';
 import { InvariantViolation } from '../../src/base/assert.js';
 import type { Incarnation, NodeId } from '../../src/base/ids.js';

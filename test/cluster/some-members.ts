@@ -1,4 +1,4 @@
-/** Members and speakers for tests. */
+/** Test fixtures for members and node identities. */
 import fc from 'fast-check';
 import type { ClusterId, NodeId, RaftId } from '../../src/base/ids.js';
 import type { Member, MemberCommand, Members } from '../../src/cluster/membership/members.js';

@@ -1,4 +1,7 @@
-/** What a Raft leader of n nodes has observed, for tests: all nodes alive and well, with room for more, unless something is changed. */
+/**
+ * Test fixtures for the observations of a Raft leader of n nodes. By default all nodes are healthy and have spare
+ * capacity.
+ */
 import type { NodeId } from '../../src/base/ids.js';
 import type { ClusterMap, GroupMember } from '../../src/cluster/map/cluster-map.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';

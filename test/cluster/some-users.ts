@@ -1,4 +1,4 @@
-/** Users for tests. */
+/** Test fixtures for users. */
 import fc from 'fast-check';
 import { ROLES, type PasswordHash, type User, type UserCommand, type Users } from '../../src/cluster/users/users.js';
 

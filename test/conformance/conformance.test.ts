@@ -1,4 +1,4 @@
-/** etcd/raft's own scripts, played against this core: every line but log lines must come out the same. */
+/** Runs etcd/raft's own test scripts against this core. All output except log lines must be identical. */
 import { describe, expect, it } from 'vitest';
 import { Interaction } from './interaction.js';
 import { runQuorumDirective } from './quorum-chart.js';

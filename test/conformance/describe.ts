@@ -1,4 +1,4 @@
-/** The core's values in the words in which etcd/raft prints its own. */
+/** Formats the core's values as etcd/raft prints its own. */
 import { assertNever } from '../../src/base/assert.js';
 import { decodeConfChange } from '../../src/raft/conf-change.js';
 import type { PeerMessage, StorageAppend, StorageApply, StorageResponse } from '../../src/raft/messages.js';

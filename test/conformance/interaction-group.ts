@@ -1,6 +1,6 @@
 /**
- * The nodes of a script, the messages under way between them, and the steps that a command can make them take. Nothing
- * moves by itself. What happens is printed.
+ * Holds the nodes of a script and the messages in flight between them, and implements the steps that commands trigger.
+ * Nothing advances by itself, and everything that happens is printed.
  */
 import type { PeerMessage, Refusal, StorageResponse } from '../../src/raft/messages.js';
 import {

@@ -1,4 +1,7 @@
-/** One node of the interaction tests: a RawNode, its storage, the work of its storage threads, its state machine. */
+/**
+ * One node of the interaction tests, consisting of a `RawNode`, its storage, the work of its storage threads and its
+ * state machine.
+ */
 import { concatBytes, EMPTY_BYTES } from '../../src/base/bytes.js';
 import { decodeConfChange } from '../../src/raft/conf-change.js';
 import type { RaftConfig } from '../../src/raft/config.js';

@@ -1,4 +1,4 @@
-/** The language of the interaction scripts: what each command asks of the group of nodes. */
+/** Interprets the language of the interaction scripts, mapping each command to steps of the group of nodes. */
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { Prng } from '../../src/base/prng.js';
 import type { ConfChange, Transition } from '../../src/raft/conf-change.js';

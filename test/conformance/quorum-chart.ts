@@ -1,4 +1,7 @@
-/** Plays the quorum scripts: `committed` draws what is known and the committed index, `vote` tells an election's state. */
+/**
+ * Runs the quorum scripts. `committed` charts the known indexes and the committed index, and `vote` reports the state
+ * of an election.
+ */
 import { majorityIndex, majorityVote, quorumIndex, quorumVote, type VoteResult } from '../../src/raft/quorum.js';
 import type { Argument, Directive } from './script.js';
 

@@ -1,6 +1,6 @@
 /**
- * The file format of the scripts (github.com/cockroachdb/datadriven): a directive, lines of input if there are any, `----`,
- * and the output that is expected, which ends at an empty line; or, if that contains empty lines, stands between double
+ * Parses the file format of the scripts (github.com/cockroachdb/datadriven): a directive, optional input lines, `----`,
+ * and the expected output. The output ends at an empty line or, if it contains empty lines, is enclosed in double
  * fences of `----`. Lines that begin with `#` are comments.
  */
 

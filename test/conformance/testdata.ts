@@ -1,4 +1,4 @@
-/** Where etcd/raft's own test files are. They are data of that project and are not kept in this one. */
+/** Locates etcd/raft's own test files. They belong to that project and are not stored in this repository. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseScript, type Directive } from './script.js';

@@ -1,4 +1,4 @@
-/** What `deploy/` says is held against what nodes understand: no container engine is needed for that. */
+/** Checks the files in `deploy/` against the settings that nodes accept. No container engine is needed. */
 import { readFileSync } from 'node:fs';
 import { Parser } from '@oclif/core';
 import { afterEach, describe, expect, it, vi } from 'vitest';

@@ -1,4 +1,7 @@
-/** What Prometheus and Grafana are told to look at is what nodes expose, and each alert has its paragraph. */
+/**
+ * Checks that Prometheus and Grafana query only metrics that nodes expose, and that each alert has a section in the
+ * docs.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

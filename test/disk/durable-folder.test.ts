@@ -1,4 +1,4 @@
-/** What is flushed when a node makes its folder: a power cut takes away what is not. */
+/** Tests what is flushed when a node creates its directory, since a power loss discards everything else. */
 import { type fsyncSync, mkdtempSync, type readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Shards of random bytes and the small helpers that the codec's tests share. */
+/** Provides random shards and small helpers that the codec tests share. */
 import { Prng } from '../../src/base/prng.js';
 import { firstPositions } from '../../src/erasure/erasure-code.js';
 

@@ -1,4 +1,4 @@
-/** The arguments of `npm run fuzz`, and what it says of them. */
+/** Parses the arguments of `npm run fuzz`, and defines its help text. */
 import { parseArgs } from 'node:util';
 import { GROUPS, type Target } from './target.js';
 import { chosen } from './targets.js';

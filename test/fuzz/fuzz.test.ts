@@ -1,4 +1,4 @@
-/** A short run of each parser under spoilt input; `npm run fuzz` goes on for as long as one likes. */
+/** Fuzzes each parser briefly. `npm run fuzz` can run for any length of time. */
 import { describe, expect, test } from 'vitest';
 import { parseArguments } from './arguments.js';
 import { fuzz } from './target.js';

@@ -1,4 +1,4 @@
-/** The program behind `npm run fuzz`. */
+/** The entry point of `npm run fuzz`. */
 import { EXIT_CODES, HELP, parseArguments, type Arguments } from './arguments.js';
 import { fuzz, type Tally } from './target.js';
 

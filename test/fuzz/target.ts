@@ -1,4 +1,7 @@
-/** One parser under spoilt input: each input is read as a value that holds together, or refused with the error that is documented. */
+/**
+ * Defines a fuzz target. Its parser must either return a consistent value for each input, or reject it with the
+ * documented error.
+ */
 import { getHeapStatistics } from 'node:v8';
 import fc from 'fast-check';
 import { toHex } from '../../src/base/bytes.js';

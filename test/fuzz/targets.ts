@@ -1,4 +1,4 @@
-/** All parsers that take what others have written. */
+/** Lists the fuzz targets: all parsers of external input. */
 import { CLUSTER_TARGETS } from './targets/cluster-formats.js';
 import { FOLDER_TARGETS } from './targets/data-folder.js';
 import { FRAME_TARGETS } from './targets/frame-formats.js';

@@ -1,4 +1,4 @@
-/** What grpc-js is given to connect to. */
+/** Tests the resolver that supplies grpc-js with addresses to connect to. */
 import { experimental } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { targetOf } from '../../src/grpc/address-resolver.js';

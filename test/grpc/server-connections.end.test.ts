@@ -1,4 +1,4 @@
-/** What becomes of calls that are under way when their server stops. */
+/** Tests calls that are in flight when their server stops. */
 import { type Client, Metadata, type sendUnaryData, type Server } from '@grpc/grpc-js';
 import { afterEach, expect, test, vi } from 'vitest';
 import { createGrpcServer, openChannel } from '../../src/grpc/channel.js';

@@ -1,4 +1,4 @@
-/** What happens to the bytes of a message between gRPC and this code: nothing is copied that need not be. */
+/** Tests that message bytes pass between gRPC and this code without unnecessary copies. */
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { KvDefinition, SetRequest } from '../../src/grpc/generated/dcache/v1/kv.js';

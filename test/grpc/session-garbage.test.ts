@@ -1,4 +1,4 @@
-/** Bytes on a Session stream that are no batch of requests. */
+/** Tests a Session stream that receives bytes which are not a valid request batch. */
 import { Client, credentials, status, type ClientDuplexStream, type ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { SessionRequest, SessionResponse, SetRequest } from '../../src/grpc/generated/dcache/v1/kv.js';

@@ -1,4 +1,7 @@
-/** Large values on a session between the real client's end and the real server's: in pieces, both ways, and past small requests. */
+/**
+ * Tests large values on a session between the real client and the real server. They travel in pieces in both
+ * directions, interleaved with small requests.
+ */
 import { openCursor } from '../../src/service/sealed-cursor.js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ByteBudget } from '../../src/links/byte-budget.js';

@@ -1,4 +1,7 @@
-/** Both ends of a Session stream on a real connection. The cache is scripted: what matters here is what travels how. */
+/**
+ * Tests both ends of a Session stream on a real connection. The cache is scripted, because only the transport is under
+ * test.
+ */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Topology } from '../../src/service/topology.js';
 import { ClientServer } from '../../src/grpc/client-server.js';

@@ -1,4 +1,4 @@
-/** What probes and gRPC tools find on the client port. */
+/** Tests the services that the client port offers to health probes and gRPC tools. */
 import { Client, credentials, Metadata, status } from '@grpc/grpc-js';
 import { fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';

@@ -1,4 +1,4 @@
-/** Users as they are asked for over gRPC: what a call leaves out must arrive as left out. */
+/** Tests user management over gRPC. A field that a call omits must arrive as omitted. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { listUsers, removeUser, setUser } from '../../src/grpc/cluster-client.js';

@@ -1,4 +1,4 @@
-/** Arguments that the client refuses: a typed error that names the limit, and nothing is changed. */
+/** Tests arguments that the client refuses. It throws a typed error that names the limit, and nothing changes. */
 import { expect, test } from 'vitest';
 import { DcacheClient, jsonCodec, type DcacheError, type Key } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';

@@ -1,4 +1,7 @@
-/** What the tests of the suite share: the cluster under test, a client of each kind, and keys of their own. */
+/**
+ * The context that the suite's tests share: the cluster under test, a client of each kind, and separate keys for each
+ * test.
+ */
 import { randomBytes } from 'node:crypto';
 import { DcacheClient, type DcacheError } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';

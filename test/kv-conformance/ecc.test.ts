@@ -1,4 +1,7 @@
-/** All protocols with the usual five nodes, and on one; other codes with the client library. */
+/**
+ * Tests all protocols on the usual five nodes and on a single node, and other erasure codes with the client library
+ * only.
+ */
 import { startProcesses } from './processes.js';
 import { GRPC, REDIS } from './protocols.js';
 import { describeKv } from './suite.js';

@@ -1,4 +1,4 @@
-/** Hashes of Redis' clients, and what the client library says of them. */
+/** Tests hashes written by Redis clients, and how the client library reports them. */
 import { expect, test } from 'vitest';
 import { DcacheClient } from '../../src/index.js';
 import { failure, freshKey, type KvContext } from './context.js';

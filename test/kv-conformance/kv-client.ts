@@ -1,4 +1,7 @@
-/** What the suite asks of a client, whatever protocol it speaks. DcacheClient is one as it is; redis-kv-client.ts has those of Redis. */
+/**
+ * The client interface that the suite uses, independent of the protocol. `DcacheClient` implements it directly;
+ * redis-kv-client.ts adapts the Redis clients.
+ */
 import type { BytesKeys, CallOptions, ExpireOptions, Key, ScanOptions, SetOptions } from '../../src/index.js';
 
 export interface KvClient<V = string> {

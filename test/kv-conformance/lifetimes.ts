@@ -1,4 +1,4 @@
-/** Time to live: set, expire, persist, ttl. */
+/** Tests TTLs: set, expire, persist and ttl. */
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { collect, eventually, freshKey, type KvContext } from './context.js';

@@ -1,4 +1,4 @@
-/** mget, mset, mdel, scan, count, flush, getOrSet. */
+/** Tests mget, mset, mdel, scan, count, flush and getOrSet. */
 import { expect, test } from 'vitest';
 import { DcacheBatchError, DcacheClient } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';

@@ -1,4 +1,4 @@
-/** increment, decrement, append. */
+/** Tests increment, decrement and append. */
 import { expect, test } from 'vitest';
 import { failure, freshKey, type KvContext } from './context.js';
 

@@ -1,4 +1,4 @@
-/** A cluster of real processes under the suite, which may be made to lose nodes. */
+/** Runs the suite's cluster as real processes, whose nodes can be killed. */
 import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { Mode } from '../../src/base/ids.js';
 import { ProcessCluster, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';

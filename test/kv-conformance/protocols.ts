@@ -1,4 +1,4 @@
-/** The protocols by which a cluster answers, and what each of them is held to. */
+/** Defines the protocols that a cluster serves, and what the suite requires of each. */
 import { Cluster, Redis } from 'ioredis';
 import { DcacheClient, type Codec } from '../../src/index.js';
 import { parseAddress } from '../../src/base/address.js';

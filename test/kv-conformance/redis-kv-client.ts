@@ -1,4 +1,7 @@
-/** A client of the suite over ioredis, the plain one or that of clusters. Each method sends what a program would send. */
+/**
+ * Adapts ioredis, standalone or cluster, to the suite's client interface. Each method sends the commands that an
+ * application would send.
+ */
 import { Cluster, type Redis } from 'ioredis';
 import {
   DcacheError,

@@ -1,4 +1,4 @@
-/** The clients of one protocol, through all states of a cluster. */
+/** Holds the clients of one protocol through all states of a cluster. */
 import { beforeEach } from 'vitest';
 import { bufferCodec, stringCodec } from '../../src/index.js';
 import { asLibrary, asRedis, type Effort, type KvContext } from './context.js';

@@ -1,6 +1,7 @@
 /**
- * The Kv conformance suite: what every mode and every size of cluster answers, over each protocol, with all nodes up and with nodes down. A
- * cluster goes through its states from health to the most nodes that it may lose; nodes do not come back here.
+ * The Kv conformance suite checks the replies of every mode and cluster size, over each protocol, with all nodes up and
+ * with nodes down. A cluster progresses from healthy to the maximum number of failures that it tolerates. Nodes do not
+ * restart in this suite.
  */
 import { afterAll, beforeAll, describe } from 'vitest';
 import { badInput } from './bad-input.js';

@@ -1,4 +1,4 @@
-/** Several steps that happen at once. */
+/** Tests transactions, whose steps execute atomically. */
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';

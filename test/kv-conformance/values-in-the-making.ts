@@ -1,4 +1,4 @@
-/** Keys that somebody computes a value for (getOrSet), and that others write to meanwhile. */
+/** Tests keys that are written while another client computes a value for them (getOrSet). */
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { freshKey, type KvContext } from './context.js';

@@ -1,4 +1,4 @@
-/** get, set and its conditions, delete, exists. */
+/** Tests get, set and its conditions, delete and exists. */
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { DcacheClient, jsonCodec, type Key } from '../../src/index.js';

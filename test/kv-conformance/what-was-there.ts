@@ -1,4 +1,4 @@
-/** What was set before a node was lost: every request finds it as it was, and may change it. */
+/** Tests values that were set before a node failed. Every request finds them unchanged and can modify them. */
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';

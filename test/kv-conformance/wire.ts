@@ -1,4 +1,7 @@
-/** Requests that no client library sends: nodes refuse them by themselves, with the status and the code of the table. */
+/**
+ * Tests requests that no client library sends. Nodes refuse them themselves, with the status and code from the error
+ * table.
+ */
 import { credentials, Client, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, expect, test } from 'vitest';
 import { KvDefinition } from '../../src/grpc/generated/dcache/v1/kv.js';

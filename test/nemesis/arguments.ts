@@ -1,4 +1,4 @@
-/** The arguments of `npm run nemesis`, and what it says of them. */
+/** Parses the arguments of `npm run nemesis`, and defines its help text. */
 import { parseArgs } from 'node:util';
 import { DcacheError } from '../../src/base/errors.js';
 import { isMode, type Mode } from '../../src/base/ids.js';

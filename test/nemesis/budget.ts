@@ -1,7 +1,8 @@
 /**
- * How much a cluster may suffer at once: nodes that are down, paused, cut off, or not yet back in sync, at most as many as it tolerates.
- * A link between two nodes that is cut or slow counts as a node as well, since the others may have to do without one of the two, nobody
- * knows which. What a fault took is given back when it is over and all nodes have been seen in their places since. Pure.
+ * Limits concurrent faults: no more nodes may be down, paused, partitioned or not yet back in sync than the cluster
+ * tolerates. A cut or slow link between two nodes counts as one node, because the cluster may have to do without one of
+ * its ends, and which one is unknown. A fault's charge is refunded once the fault is over and all nodes have since been
+ * seen back in their positions. This module is pure.
  */
 
 export interface Charge {

@@ -1,6 +1,7 @@
 /**
- * A publisher and a subscriber at each node, for as long as a round lasts. A publisher writes a number to its key and publishes it, in three
- * ways within one pipeline; whoever hears it reads the key. Nothing is sent twice: a connection that ends is followed by another client.
+ * Runs a publisher and a subscriber on each node for the duration of a round. A publisher writes a number to its key
+ * and publishes it, in three ways within one pipeline. A subscriber that receives it reads the key. Nothing is sent
+ * twice: when a connection closes, a new client replaces it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';

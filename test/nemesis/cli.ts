@@ -1,4 +1,7 @@
-/** `npm run nemesis`: a run, or a history judged again. Flags and exit codes: arguments.ts. */
+/**
+ * Implements `npm run nemesis`, which performs a run or rechecks a saved history. arguments.ts defines the flags and
+ * exit codes.
+ */
 import { join } from 'node:path';
 import { runChecker } from '../checker/cli.js';
 import { EXIT_CODES, HELP, parseArguments, type RunArguments } from './arguments.js';

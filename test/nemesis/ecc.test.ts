@@ -1,4 +1,4 @@
-/** Needs the proxies of link-proxies.ts, which work on Linux only. */
+/** These tests need the proxies of link-proxies.ts, which work only on Linux. */
 import { expect, test } from 'vitest';
 import { expectToPass, faultsIn, LIVE_TIMEOUT_MS } from './live-run.js';
 

@@ -1,4 +1,4 @@
-/** What the nemesis can do to a cluster, and how a fault is drawn. Pure. */
+/** Defines the faults that the nemesis can inject, and how one is drawn. This module is pure. */
 import { assertNever } from '../../src/base/assert.js';
 import type { Mode } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';

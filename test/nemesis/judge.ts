@@ -1,4 +1,4 @@
-/** Whether the history of a round has an order, and if not, which answers contradict each other. */
+/** Checks whether the history of a round is linearizable and, if not, which replies contradict each other. */
 import { checkLinearizability } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult } from '../checker/kv-model.js';
 import type { Operation } from '../checker/operation.js';

@@ -1,6 +1,6 @@
 /**
- * Values whose history is over: nobody writes their keys any more, so that every later read has to find what the last one has found,
- * whatever happens to the cluster until then. Keys that are known not to exist are among them.
+ * Tracks the final values of keys that are no longer written. Every later read must return what the last read returned,
+ * whatever happens to the cluster in between. This includes keys that are known not to exist.
  */
 import { asDcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';

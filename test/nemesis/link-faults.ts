@@ -1,4 +1,4 @@
-/** Faults of links: what each one does to which directions. */
+/** Defines link faults, and the effect of each on each direction. */
 import { assertNever } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
 import { OPEN, type LinkCondition } from '../../src/bench/cluster/link-flow.js';

@@ -1,4 +1,4 @@
-/** Short runs of the nemesis for the test command, on real processes. */
+/** Performs short nemesis runs on real processes for the test suite. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

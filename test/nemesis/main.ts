@@ -1,4 +1,4 @@
-/** The program behind `npm run nemesis`. */
+/** The entry point of `npm run nemesis`. */
 import { nemesis } from './cli.js';
 
 // Nodes end with this process (node-process.ts), if only it ends in order: a paused one would not notice by itself.

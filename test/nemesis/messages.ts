@@ -1,4 +1,7 @@
-/** What publishers and subscribers have seen in a round, and the rules that it is held against. Pure. Times are of one clock. */
+/**
+ * Defines what publishers and subscribers observed in a round, and the rules that it is checked against. This module is
+ * pure, and all times come from one clock.
+ */
 
 export interface Published {
   /** One connection. */

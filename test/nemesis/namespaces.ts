@@ -1,9 +1,11 @@
 /**
- * Each node in a network namespace of its own, behind a virtual switch, so that cuts are real: packets get lost, connections are neither
- * accepted nor refused. This process is at the switch as well, in a namespace that it was started in (`bin/nemesis.mjs`), so nothing
- * outside is touched, and all of it is gone when its processes are. Takes Linux with `ip`, `unshare` and `nsenter`.
+ * Runs each node in its own network namespace behind a virtual switch, so that partitions are real: packets are lost,
+ * and connections are neither accepted nor refused. This process is attached to the switch too, in the namespace that
+ * it was started in (`bin/nemesis.mjs`). Nothing outside is affected, and everything disappears when the processes
+ * exit. It requires Linux with `ip`, `unshare` and `nsenter`.
  *
- * A link is cut one way by a wrong hardware address of the other end in the sender's table of neighbours: the switch delivers to nobody.
+ * To cut one direction of a link, the sender's neighbour table gets a wrong hardware address for the other end, so that
+ * the switch delivers its packets to no host.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Draws faults from a seed and does them to a cluster of real processes, one upon the other, never more than it tolerates
- * (`budget.ts`). Which faults come in which order follows from the seed; when each can be afforded, the cluster decides.
+ * Draws faults from a seed and injects them into a cluster of real processes. Faults overlap, but never beyond what the
+ * cluster tolerates (`budget.ts`). The seed determines the faults and their order; the cluster's state determines when
+ * the budget allows each.
  */
 import { fileURLToPath } from 'node:url';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** By which protocol the clients of a run work. Those that read what is left speak gRPC, which tells versions, too. */
+/**
+ * Defines the protocols that the clients of a run can use. The clients that do the final reads use gRPC, which also
+ * returns versions.
+ */
 import type { SpawnedCluster } from '../../src/bench/cluster/spawned-cluster.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import { LibraryAsker, type Asker } from '../support/recorded-requests.js';

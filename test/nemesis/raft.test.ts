@@ -1,4 +1,7 @@
-/** `npm run nemesis` as people type it, in network namespaces where this machine allows them: there a cut loses packets. */
+/**
+ * Runs `npm run nemesis` as a developer does. It uses network namespaces if the machine allows them, so that a
+ * partition really drops packets.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

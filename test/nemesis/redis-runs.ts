@@ -1,4 +1,4 @@
-/** The nemesis with clients of the Redis ports, as tests. */
+/** Defines tests that run the nemesis with Redis clients. */
 import { expect, test } from 'vitest';
 import { describeShape, type ClusterShape } from '../../src/bench/cluster/shape.js';
 import { expectToPass, faultsIn, LIVE_TIMEOUT_MS } from './live-run.js';

@@ -1,4 +1,4 @@
-/** In short; redis-long.test.ts has more nodes and more time. */
+/** Short nemesis runs with Redis clients. redis-long.test.ts uses more nodes and more time. */
 import { testOverRedis } from './redis-runs.js';
 
 testOverRedis('redis', { mode: 'raft', nodes: 3, code: undefined }, 3, 5);

@@ -1,4 +1,4 @@
-/** What a run did, in numbers and in words. */
+/** Reports what a run did, as numbers and as text. */
 import { FAULT_KINDS, FAULT_NAMES, type FaultKind } from './faults.js';
 import type { Protocol } from './protocols.js';
 import type { RoundReport } from './round.js';

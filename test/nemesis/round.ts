@@ -1,6 +1,6 @@
 /**
- * One round of a run: clients work while the nemesis strikes, then everything is mended, the cluster has to become whole within a bound,
- * another client reads every key, and the history is judged.
+ * Runs one round. Clients work while the nemesis injects faults. Then all faults are healed, the cluster must become
+ * fully redundant within a bound, another client reads every key, and the history is checked.
  */
 import { openSync, writeFileSync, writeSync, closeSync } from 'node:fs';
 import { Prng } from '../../src/base/prng.js';

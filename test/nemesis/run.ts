@@ -1,4 +1,6 @@
-/** A whole run: a cluster, rounds until the time is over, and everything read once more at the end. */
+/**
+ * Performs a whole run: it starts a cluster, runs rounds until the time is up, and finally reads everything once more.
+ */
 import { mkdirSync, rmSync, writeFileSync, appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeShape, toleratedFailures } from '../../src/bench/cluster/shape.js';

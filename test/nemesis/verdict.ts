@@ -1,4 +1,4 @@
-/** How a run ended. */
+/** Defines the possible outcomes of a run. */
 
 export type Verdict =
   | { readonly type: 'passed' }

@@ -1,4 +1,7 @@
-/** Clients that go on whatever happens to the cluster: every kind of request, on few enough keys that they get in each other's way. */
+/**
+ * Runs clients that continue through any cluster failure. They send every kind of request, on so few keys that they
+ * contend.
+ */
 import type { Prng } from '../../src/base/prng.js';
 import type { KvCondition, KvInput } from '../checker/kv-model.js';
 import { request, versionIn, type Asker, type KvRecorder } from '../support/recorded-requests.js';

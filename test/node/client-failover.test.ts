@@ -1,4 +1,4 @@
-/** When node n1 disconnects its clients. */
+/** Tests when node n1 disconnects its clients. */
 import { expect, test } from 'vitest';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { NodeReport } from '../../src/cluster/discovery/directory.js';

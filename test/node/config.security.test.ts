@@ -1,4 +1,4 @@
-/** What protects a node, from its options. */
+/** Tests the security configuration that a node derives from its options. */
 import { expect, test } from 'vitest';
 import { resolveConfig } from '../../src/node/config.js';
 import type { NodeOptions } from '../../src/node/node-options.js';

@@ -1,4 +1,4 @@
-/** When a node returns memory, on a clock of the test's own. */
+/** Tests when a node returns memory to the operating system, using a fake clock. */
 import { beforeEach, expect, test } from 'vitest';
 import { ProcessMemory } from '../../src/node/process-memory.js';
 import { REGION_BYTES } from '../../src/store/segments/slab-pool.js';

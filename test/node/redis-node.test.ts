@@ -1,4 +1,4 @@
-/** Whom the Redis port of a node serves. */
+/** Tests which clients the Redis port of a node serves. */
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { expect, test } from 'vitest';

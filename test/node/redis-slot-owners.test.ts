@@ -1,4 +1,4 @@
-/** Who owns which slots, as every request at the port for cluster clients looks it up. */
+/** Tests the slot ownership that every request on the Redis Cluster port looks up. */
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../src/base/ids.js';
 import type { ClusterView } from '../../src/cluster/view.js';

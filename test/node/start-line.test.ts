@@ -1,4 +1,6 @@
-/** A node says how to start it again: whoever pastes that gets the same node, in whatever folder and terminal. */
+/**
+ * Tests the restart command that a node prints. Pasting it must start the same node from any directory and terminal.
+ */
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { resolveConfig } from '../../src/node/config.js';

@@ -1,11 +1,11 @@
 /**
- * A MapStore's state as a stream of bytes.
+ * Serializes the state of a `MapStore` as a byte stream.
  *
  *   snapshot := format(1 byte) lastVersion timeMs uploadCount upload* count record*
- *   upload   := number isGone(1 byte) length value                    (what has come of a large value)
- *   record   := keyLength key valueLength value version kind(1 byte) expiry    (expiry: 0 for ever, else time in ms)
+ *   upload   := number isGone(1 byte) length value                    (the received part of a large value)
+ *   record   := keyLength key valueLength value version kind(1 byte) expiry    (expiry: 0 for none, else time in ms)
  *
- * Numbers are varints. Pieces hold whole records, but a reader must take any cut.
+ * Numbers are varints. Each piece holds whole records, but a reader must accept a split at any offset.
  */
 import { type Collection, collectionNumber, collectionOf } from '../../src/store/collection.js';
 import { ByteReader, MalformedBytes } from '../../src/base/byte-reader.js';

@@ -1,10 +1,10 @@
 /**
- * A plain store on a Map: the first state machine, and the oracle that cleverer stores are tested against. Every rule is
- * written in the most obvious way; memory and speed are not its subject.
+ * A simple state machine on a Map, which serves as the oracle that optimized stores are tested against. Every rule is
+ * written in the most obvious way, without regard to memory or speed.
  *
- * State: key -> record; a heap of (expiry, key, version) from which overwritten records are dropped when they surface;
- * `timeMs`, the log's time; `lastVersion`, the number of writes that took effect, from which versions are drawn. Invariants:
- * versions never repeat; no record's expiry is at or before `timeMs`.
+ * The state consists of a map from key to record; a heap of (expiry, key, version), from which overwritten records are
+ * dropped when they reach the top; `timeMs`, the log time; and `lastVersion`, the number of writes that took effect,
+ * from which versions are assigned. Invariants: versions never repeat, and no record's expiry is at or before `timeMs`.
  */
 import { assertNever } from '../../src/base/assert.js';
 import { concatBytes, copyBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../src/base/bytes.js';

@@ -1,7 +1,7 @@
 /**
- * Walks the keys of a store in tag order, a page a call. The cursor is the last whole tag that was walked: a key keeps its
- * tag whatever is written, moved or restarted meanwhile, so a key that is there throughout is returned exactly once. All
- * keys of one tag fall in one page.
+ * Iterates over the keys of a store in tag order, one page per call. The cursor is the last tag that was completely
+ * visited. A key keeps its tag across writes, moves and restarts, so a key that exists throughout the scan is returned
+ * exactly once. All keys with the same tag are in one page.
  */
 import { IndexCursor } from '../../src/store/index/hash-index.js';
 import { RECORD_FRAGMENT, type RecordView } from '../../src/store/segments/record.js';

@@ -1,4 +1,4 @@
-/** Machines that come and go under addresses which others had, or have, in mind. */
+/** Tests machines that come and go at addresses that other nodes used or still remember. */
 import { describe, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/index.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';

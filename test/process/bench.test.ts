@@ -1,4 +1,6 @@
-/** `dcache bench` as people type it: on clusters that it starts, on one that runs, and when it is asked for nonsense. */
+/**
+ * Tests `dcache bench` as a user runs it: on clusters that it starts, on a running cluster, and with invalid arguments.
+ */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

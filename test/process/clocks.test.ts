@@ -1,4 +1,4 @@
-/** Machines whose clocks are set, or stand still together with the machine. */
+/** Tests machines whose clocks are stepped, or are paused together with the machine. */
 import { describe, expect, test } from 'vitest';
 import { CLOCK_TOLERANCE_MS } from '../../src/store/log/log-clock.js';
 import { CAN_SET_CLOCKS, NodeClocks } from '../support/node-clocks.js';

@@ -1,4 +1,4 @@
-/** `cluster map` of a cluster in ecc mode. */
+/** Tests `cluster map` on a cluster in ecc mode. */
 import { expect } from 'vitest';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 

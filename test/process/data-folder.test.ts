@@ -1,4 +1,4 @@
-/** Data folders that must not be used: each refusal says which folder, why, and what to do. */
+/** Tests data directories that must not be used. Each refusal names the directory, the reason and the remedy. */
 import { cpSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';

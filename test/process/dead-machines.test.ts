@@ -1,6 +1,7 @@
 /**
- * Machines that are off, and a name server that does not answer: packets to them vanish, and nobody says so. Each scene is a shell script in
- * namespaces of its own (network, processes, mounts), so nothing outside is reached, and all of it is gone with the script.
+ * Tests powered-off machines and an unresponsive name server, where packets are silently dropped. Each test is a shell
+ * script in its own network, process and mount namespaces, so it reaches nothing outside, and everything disappears
+ * when the script exits.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * The default layout: nodes without addresses of their own, as in the README. These scenes use its fixed ports, so they run
- * one after the other, and say so when somebody else has the ports.
+ * Tests the default layout, in which nodes have no explicit addresses, as in the README. These integration tests use
+ * its fixed ports, so they run sequentially, and report if another process holds the ports.
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

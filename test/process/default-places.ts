@@ -1,4 +1,7 @@
-/** The default layout has fixed ports: scenes in it run one after the other, and say so when somebody else has the ports. */
+/**
+ * The default layout has fixed ports, so integration tests that use it run sequentially, and report if another process
+ * holds the ports.
+ */
 import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

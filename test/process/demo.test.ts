@@ -1,4 +1,4 @@
-/** `dcache demo` as people type it. */
+/** Tests `dcache demo` as a user runs it. */
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { DemoResult } from '../../src/bench/demo/demo.js';

@@ -1,4 +1,7 @@
-/** Clients that are killed in the middle of their writes: every key is as it was or as it was to become, and nothing stays locked. */
+/**
+ * Tests clients that are killed in the middle of their writes. Every key has either its old or its new value, and
+ * nothing stays locked.
+ */
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { DcacheClient } from '../../src/client/client.js';

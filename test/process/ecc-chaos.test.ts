@@ -1,4 +1,7 @@
-/** Failures of all kinds one upon the other, as long as the code can bear them, and what clients saw meanwhile. */
+/**
+ * Injects overlapping failures of all kinds, within what the erasure code tolerates, and checks what clients observed
+ * meanwhile.
+ */
 import { expect } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { eccScene, setAll, untilRedundant } from './ecc-scene.js';

@@ -1,4 +1,7 @@
-/** More nodes gone than the code can bear: no answer is better than a false one, and what is still in memory comes back. */
+/**
+ * Tests more node failures than the erasure code tolerates. The cluster must fail requests rather than return wrong
+ * data, and must recover the data that is still in memory.
+ */
 import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { eccScene, partitionOf, primaryOf, setAll, untilRedundant } from './ecc-scene.js';

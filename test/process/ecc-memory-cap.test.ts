@@ -1,4 +1,4 @@
-/** The memory cap of ecc mode between real processes: full to the brim, and out of it again. */
+/** Tests the memory limit of ecc mode with real processes, by filling a cluster completely and freeing memory again. */
 import { expect } from 'vitest';
 import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { DcacheClient } from '../../src/client/client.js';

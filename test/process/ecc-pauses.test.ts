@@ -1,4 +1,4 @@
-/** A node that does not run for a while and then goes on: it must not believe that its lease still holds. */
+/** Tests a node that is paused and then resumes. It must not assume that its lease is still valid. */
 import { expect } from 'vitest';
 import { eccScene, primaryOf, untilRedundant, untilWritten } from './ecc-scene.js';
 import { getText, setText } from './harness.js';

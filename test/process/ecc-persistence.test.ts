@@ -1,4 +1,4 @@
-/** Nodes of ecc mode come back with their values. */
+/** Tests that nodes in ecc mode restart with their values. */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'vitest';

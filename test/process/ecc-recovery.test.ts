@@ -1,4 +1,7 @@
-/** Amounts of data that take a moment to move: nodes that die while they are refilled, and values that are written over and over. */
+/**
+ * Tests amounts of data that take noticeable time to transfer: nodes that crash during a resync, and values that are
+ * overwritten repeatedly.
+ */
 import { expect } from 'vitest';
 import type { NodeReport } from '../../src/reports/cluster-report.js';
 import type { DcacheClient } from '../../src/client/client.js';

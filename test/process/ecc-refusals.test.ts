@@ -1,4 +1,7 @@
-/** What a cluster of ecc mode does not start with, or does not listen to: the reason, and nothing else disturbed. */
+/**
+ * Tests the configurations and input that a cluster in ecc mode refuses. It gives the reason, and nothing else is
+ * affected.
+ */
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
 import { expect } from 'vitest';

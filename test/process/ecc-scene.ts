@@ -1,4 +1,4 @@
-/** Scenes in ecc mode: five nodes with RS(3,2) unless told otherwise. */
+/** Helpers for integration tests in ecc mode. The default is five nodes with RS(3,2). */
 import { test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';

@@ -1,4 +1,4 @@
-/** What five processes in ecc mode answer while all is well, and what they say of themselves. */
+/** Tests the replies and status reports of five healthy processes in ecc mode. */
 import { expect } from 'vitest';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { getText, setText } from './harness.js';

@@ -1,4 +1,4 @@
-/** SIGTERM in ecc mode: what a planned stop may not break. */
+/** Tests the guarantees of a graceful shutdown (SIGTERM) in ecc mode. */
 import { expect } from 'vitest';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { Load } from './load/load.js';

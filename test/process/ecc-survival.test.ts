@@ -1,4 +1,7 @@
-/** What a cluster of ecc mode goes on doing, and still has, when nodes are killed with -9, and what it takes to have them back. */
+/**
+ * Tests the availability and data of a cluster in ecc mode when nodes are killed with -9, and what it takes for them to
+ * rejoin.
+ */
 import { expect } from 'vitest';
 import { eccScene, primaryOf, setAll, untilRedundant } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';

@@ -1,4 +1,6 @@
-/** What users of the client library see while the leader dies under their requests: three outcomes, and no fourth. */
+/**
+ * Tests what the client library reports when the leader dies with requests in flight. There are exactly three outcomes.
+ */
 import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';

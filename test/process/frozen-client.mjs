@@ -1,6 +1,7 @@
 /**
- * Holds connections to each of the ports that its arguments name (host:port, those of nodes and clients alike): one that says nothing, one that has
- * begun to talk, and with the file of an authority in HOLD_CA also one that ended in the middle of its handshake. Then it waits to be frozen.
+ * Holds connections to each port named in its arguments (host:port, peer and client ports alike). One connection is
+ * silent and one has started to send. If HOLD_CA names a CA file, a third is closed in the middle of its handshake. The
+ * process then waits to be frozen.
  */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,6 @@
-/** Nodes that are added to a cluster of ecc mode get their share of it, and those that are taken out give theirs away. */
+/**
+ * Tests that nodes added to a cluster in ecc mode receive their share of it, and that removed nodes hand theirs over.
+ */
 import { expect } from 'vitest';
 import { eccScene, placesByNode, setAll, untilRedundant } from './ecc-scene.js';
 

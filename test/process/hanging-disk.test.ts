@@ -1,4 +1,4 @@
-/** One disk stops answering without an error. */
+/** Tests a disk that stops responding without an error. */
 import { expect, test } from 'vitest';
 import { CAN_HANG_DISKS, HangingDisks } from '../support/hanging-disk.js';
 import { agreedMaster, masterAt } from '../support/sentinel-queries.js';

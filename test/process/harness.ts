@@ -1,6 +1,6 @@
 /**
- * Scenes with real processes. Each scene has its own folder and its own ports, and ends with all its processes gone, whatever
- * happened.
+ * The harness for integration tests with real processes. Each test has its own directory and ports, and all its
+ * processes are terminated when it ends, whatever the outcome.
  */
 import { test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';

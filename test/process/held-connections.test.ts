@@ -1,4 +1,7 @@
-/** A node ends when it has stopped, whoever holds connections to it and has not heard of that: a program that is frozen, a browser that is gone. */
+/**
+ * Tests that a stopped node exits even if unresponsive clients, such as a frozen application or a vanished browser,
+ * still hold connections to it.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Child } from '../support/child.js';

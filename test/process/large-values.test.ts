@@ -1,4 +1,7 @@
-/** A value at the limit on three nodes of raft mode: the control threads have small entries to write, and nobody is elected anew. */
+/**
+ * Tests a value of the maximum size on three nodes in Raft mode. The control threads write only small entries, so no
+ * election occurs.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchClusterReport } from '../../src/grpc/cluster-client.js';
 import { LIMITS } from '../../src/base/limits.js';

@@ -1,4 +1,4 @@
-/** A cluster that knows its users, by every way in that programs have. */
+/** Tests authentication to a cluster with users, over every protocol that clients can use. */
 import { Redis } from 'ioredis';
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';

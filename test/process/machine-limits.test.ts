@@ -1,4 +1,4 @@
-/** Nodes under a limit of open files, and under the memory limit of a cgroup. */
+/** Tests nodes under an open-file limit and under a cgroup memory limit. */
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';

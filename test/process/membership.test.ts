@@ -1,4 +1,4 @@
-/** Nodes that come, go for good, and come back without what they had. */
+/** Tests nodes that join, leave permanently, and return without their data. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';

@@ -1,4 +1,4 @@
-/** The memory cap between real processes: what is in force is what the leader was started with. */
+/** Tests the memory limit with real processes. The effective limit is the one that the leader was started with. */
 import { expect } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
 import { getText, scene, setText, type Scene } from './harness.js';

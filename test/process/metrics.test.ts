@@ -1,4 +1,4 @@
-/** What real nodes report to monitoring. */
+/** Tests the metrics that real nodes report. */
 import { expect, test } from 'vitest';
 import { METRIC_NAMES, METRICS, type MetricName } from '../../src/base/metrics.js';
 import type { ClusterReport } from '../../src/reports/cluster-report.js';

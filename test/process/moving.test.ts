@@ -1,4 +1,7 @@
-/** Places that move to a node which is slow, or fails half-way: clients notice nothing of it, and everything stays where it is. */
+/**
+ * Tests shard positions that move to a node which is slow or fails midway. Clients notice nothing, and all data stays
+ * in place.
+ */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { placesByNode, setAll, untilRedundant } from './ecc-scene.js';

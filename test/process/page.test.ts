@@ -1,4 +1,7 @@
-/** Whoever is on call looks at the page of a node, and finds what is wrong within a minute: a node that is down, a key that is hot. */
+/**
+ * Tests that an on-call operator can find a problem, such as a node that is down or a hot key, on a node's web
+ * dashboard within a minute.
+ */
 import { expect, test } from 'vitest';
 import { BROWSER, dumpPage } from '../support/browser.js';
 import type { ClusterShape } from '../support/process-cluster.js';

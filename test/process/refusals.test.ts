@@ -1,4 +1,4 @@
-/** What a person types wrong, or asks for in vain: the message, and the exit code for scripts. */
+/** Tests usage errors and refused requests: the message, and the exit code for scripts. */
 import { createServer, type Server } from 'node:net';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

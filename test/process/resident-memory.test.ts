@@ -1,4 +1,4 @@
-/** Real nodes return the memory of deleted values to the operating system. */
+/** Tests that real nodes return the memory of deleted values to the operating system. */
 import { expect, test } from 'vitest';
 import { residentBytesOf } from '../../src/bench/measure/proc.js';
 import type { ClusterShape } from '../support/process-cluster.js';

@@ -1,4 +1,7 @@
-/** `cluster scrub` on real processes. That damage is found and mended is shown where memory can be reached: actors/recovery/scrub.test.ts. */
+/**
+ * Tests `cluster scrub` on real processes. Detection and repair of corruption need access to memory, and are tested in
+ * actors/recovery/scrub.test.ts.
+ */
 import { expect } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
 import { DcacheError } from '../../src/base/errors.js';

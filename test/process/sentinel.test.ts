@@ -1,4 +1,4 @@
-/** Sentinel discovery and the shedding of clients, with real processes. */
+/** Tests Sentinel discovery and the shedding of clients with real processes. */
 import { createServer } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { SHAPES } from '../redis-clients/redis-cluster.js';

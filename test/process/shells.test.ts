@@ -1,4 +1,7 @@
-/** The kv commands between pipes, in shells, and at ends that are closed or full: each in a process of its own, against a real node. */
+/**
+ * Tests the kv commands in pipes and shells, and with closed or full streams. Each command runs in its own process,
+ * against a real node.
+ */
 import { spawn, type ChildProcess, type ChildProcessWithoutNullStreams, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** Signals that arrive twice, and exits that are forced. */
+/** Tests repeated signals and forced exits. */
 import { beforeAll, expect } from 'vitest';
 import type { Child } from '../support/child.js';
 import { isAlive, takeDefaultPorts, useDefaultLayout } from './default-places.js';

@@ -1,4 +1,4 @@
-/** What scenes with snapshots share. */
+/** Helpers shared by the integration tests of snapshots. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';

@@ -1,4 +1,7 @@
-/** Snapshots between real processes: taken, sent to a follower that is too far behind, and there again after a death. */
+/**
+ * Tests snapshots with real processes: they are taken, sent to a follower that is too far behind, and restored after a
+ * crash.
+ */
 import { expect } from 'vitest';
 import { scene } from './harness.js';
 import { expectAll, load, OFTEN, snapshotsOf } from './snapshot-scene.js';

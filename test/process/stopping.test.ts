@@ -1,4 +1,4 @@
-/** SIGTERM: what a planned stop may not break. */
+/** Tests the guarantees of a graceful shutdown (SIGTERM). */
 import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { getText, scene, setText } from './harness.js';

@@ -1,4 +1,7 @@
-/** Nodes and commands where something is missing that is usually there: a reader of the log, a terminal, a user's name, an init. */
+/**
+ * Tests nodes and commands in environments that lack something usual: a log reader, a terminal, a user name or an init
+ * process.
+ */
 import { spawn, spawnSync, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { closeSync, constants, existsSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** What a cluster of three processes goes on doing, and what it still has, when some of them are killed. */
+/** Tests the availability and data of a cluster of three processes when some of them are killed. */
 import { expect } from 'vitest';
 import { getText, scene, setText } from './harness.js';
 

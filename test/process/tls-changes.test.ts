@@ -1,4 +1,4 @@
-/** Clusters that change to TLS, and certificates that change, while clients work. */
+/** Tests migration to TLS and certificate rotation under load. */
 import { expect, test } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';

@@ -1,4 +1,4 @@
-/** What scenes with certificates share. */
+/** Helpers shared by the integration tests that use certificates. */
 import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import type { NodeFlags } from '../support/process-cluster.js';

@@ -1,4 +1,4 @@
-/** Clusters whose nodes and clients speak TLS: by the commands that people type. */
+/** Tests clusters whose nodes and clients use TLS, through the commands that an operator runs. */
 import { Redis } from 'ioredis';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';

@@ -1,4 +1,4 @@
-/** Users as people set them by commands, and what the cluster keeps of them. */
+/** Tests user management through the CLI, and what the cluster stores about users. */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

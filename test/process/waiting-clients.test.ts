@@ -1,4 +1,7 @@
-/** Clients that wait for elements at one node, while another one, which leads their lists, dies: they wait on, and each element that comes later reaches one. */
+/**
+ * Tests clients that are blocked on one node while another node, the primary of their lists, dies. They stay blocked,
+ * and each element pushed later reaches one of them.
+ */
 import { expect, test } from 'vitest';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';

@@ -1,4 +1,4 @@
-/** What a person who looks on sees: `cluster status --watch` and `doctor`, while the cluster changes under them. */
+/** Tests the output of `cluster status --watch` and `doctor` while the cluster changes. */
 import { expect } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/finding.js';
 import type { ClusterReport } from '../../src/reports/cluster-report.js';

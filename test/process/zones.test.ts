@@ -1,4 +1,4 @@
-/** Nodes of one zone fail together, and nothing is lost. */
+/** Tests that no data is lost when the nodes of one zone fail together. */
 import { expect } from 'vitest';
 import { eccScene, placesByNode, setAll, untilRedundant } from './ecc-scene.js';
 

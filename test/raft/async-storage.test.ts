@@ -1,4 +1,4 @@
-/** Entries and hard state written, and entries applied, by threads of their own. */
+/** Tests asynchronous storage, where separate threads write entries and hard state, and apply entries. */
 import { describe, expect, it } from 'vitest';
 import type { StorageAppend } from '../../src/raft/messages.js';
 import { accepted, entry, ofType, TestNode } from './test-node.js';

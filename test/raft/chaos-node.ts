@@ -1,6 +1,7 @@
 /**
- * A node for random runs: its disk keeps only what has been written, a crash may come between any two steps of carrying
- * out a Ready, and its state machine is the list of applied entries, rebuilt from snapshot and log after a restart.
+ * A node for randomized runs. Its disk keeps only what has been written, and it may crash between any two steps of
+ * processing a Ready. Its state machine is the list of applied entries, which is rebuilt from the snapshot and the log
+ * after a restart.
  */
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import type { Prng } from '../../src/base/prng.js';

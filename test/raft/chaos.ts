@@ -1,7 +1,7 @@
 /**
- * A random run of a group: messages are lost, doubled and reordered, nodes crash, members come and go, leadership is
- * handed around; then everything heals and the group has to agree. The Raft paper's safety properties (figure 3) are
- * checked at every step.
+ * Performs a randomized run of a Raft group. Messages are lost, duplicated and reordered, nodes crash, members join and
+ * leave, and leadership is transferred. Then all faults heal and the group must converge. The Raft paper's safety
+ * properties (figure 3) are checked at every step.
  */
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { Prng } from '../../src/base/prng.js';

@@ -1,4 +1,4 @@
-/** Membership changes as bytes of the log. */
+/** Tests the encoding of membership changes in the log. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {

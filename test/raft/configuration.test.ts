@@ -1,4 +1,4 @@
-/** What membership changes make of a configuration. */
+/** Tests how membership changes transform a configuration. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';

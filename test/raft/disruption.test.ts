@@ -1,4 +1,7 @@
-/** What keeps nodes that come back from a network split from disturbing the others: check quorum, leases, pre-vote. */
+/**
+ * Tests the mechanisms that keep nodes returning from a network partition from disrupting the others: check quorum,
+ * leases and pre-vote.
+ */
 import { describe, expect, it } from 'vitest';
 import { Network } from './network.js';
 import { ELECTION_TICKS, ofType, TestNode } from './test-node.js';

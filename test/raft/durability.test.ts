@@ -1,4 +1,7 @@
-/** No vote and no acknowledgement, one's own included, before what it vouches for is on disk. */
+/**
+ * Tests that no vote or acknowledgement, including a node's own, is issued before the state that it vouches for is on
+ * disk.
+ */
 import { describe, expect, it } from 'vitest';
 import { accepted, entry, ofType, TestNode } from './test-node.js';
 

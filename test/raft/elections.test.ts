@@ -1,4 +1,4 @@
-/** Elections beyond the paper's basics: who is elected, who votes, and who may not campaign. */
+/** Tests elections beyond the paper's basics: which nodes are elected, which vote, and which may not campaign. */
 import { describe, expect, it } from 'vitest';
 import { encodeConfChange } from '../../src/raft/conf-change.js';
 import { Network } from './network.js';

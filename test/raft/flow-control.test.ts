@@ -1,4 +1,4 @@
-/** How much a leader sends to a follower before it hears back. */
+/** Tests how much a leader sends to a follower before it receives a response. */
 import { describe, expect, it } from 'vitest';
 import { entryBytes } from '../../src/raft/entry-size.js';
 import { Network } from './network.js';

@@ -1,4 +1,4 @@
-/** The window of messages under way against a plain list. */
+/** Tests the window of in-flight messages against a plain list. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Inflights } from '../../src/raft/inflights.js';

@@ -1,4 +1,4 @@
-/** Handing over leadership (Raft thesis, 3.10). */
+/** Tests leadership transfer (Raft thesis, 3.10). */
 import { describe, expect, it } from 'vitest';
 import { Network } from './network.js';
 import { accepted, autoChange, ELECTION_TICKS, ofType, TestNode } from './test-node.js';

@@ -1,4 +1,4 @@
-/** What a node refuses to hold, and what always passes. */
+/** Tests what a node's size limits refuse, and what they always admit. */
 import { describe, expect, it } from 'vitest';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { entryBytes } from '../../src/raft/entry-size.js';

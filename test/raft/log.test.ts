@@ -1,4 +1,4 @@
-/** The log, half on disk and half in memory, against one plain list. */
+/** Tests the log, which is partly on disk and partly in memory, against a plain list. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { entryBytes, limitEntries, totalEntryBytes } from '../../src/raft/entry-size.js';

@@ -1,4 +1,4 @@
-/** A group that changes its members (Raft thesis, 4). */
+/** Tests membership changes (Raft thesis, 4). */
 import { describe, expect, it } from 'vitest';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { LEAVE_JOINT, type ConfChange, type Transition } from '../../src/raft/conf-change.js';

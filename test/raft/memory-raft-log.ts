@@ -1,6 +1,6 @@
 /**
- * The durable log kept in plain lists: the model that the lmdb log is compared with, and the simulator's disk. Everything is
- * durable at once here; the simulator puts losses on top by keeping the state of the last sync.
+ * Implements the durable log in plain lists. It is the model that the lmdb log is compared with, and the simulator's
+ * disk. Every write is durable immediately; the simulator adds data loss by keeping the state of the last sync.
  */
 import { assert } from '../../src/base/assert.js';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';

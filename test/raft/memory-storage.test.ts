@@ -1,4 +1,4 @@
-/** The log in memory. */
+/** Tests the in-memory log. */
 import { describe, expect, it } from 'vitest';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { entryBytes } from '../../src/raft/entry-size.js';

@@ -1,4 +1,4 @@
-/** No message, from however confused a peer, stops a node or takes back what it has committed. */
+/** Tests that no message, however faulty its sender, stops a node or reverts what it has committed. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerMessage } from '../../src/raft/messages.js';

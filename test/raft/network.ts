@@ -1,4 +1,4 @@
-/** Several TestNodes and the wires between them. Delivers in the order of sending; tests cut wires and drop messages. */
+/** Connects several TestNodes. It delivers messages in the order sent; tests can cut links and drop messages. */
 import type { PeerMessage } from '../../src/raft/messages.js';
 import { TestNode, type NodeOptions } from './test-node.js';
 

@@ -1,4 +1,4 @@
-/** "In Search of an Understandable Consensus Algorithm", section by section. */
+/** Tests "In Search of an Understandable Consensus Algorithm", section by section. */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import type { Role } from '../../src/raft/ready.js';

@@ -1,4 +1,4 @@
-/** The clever computations of quorum.ts against plain ones that count every case. */
+/** Tests the optimized computations of quorum.ts against simple ones that enumerate every case. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { majorityIndex, majorityVote, quorumIndex, quorumVote } from '../../src/raft/quorum.js';

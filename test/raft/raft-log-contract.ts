@@ -1,4 +1,7 @@
-/** What every implementation of RaftLog promises (src/raft/log-store.ts). Each test also holds after a reopening. */
+/**
+ * Defines the contract tests for every implementation of `RaftLog` (src/raft/log-store.ts). Each test must also hold
+ * after reopening.
+ */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import type { ClusterId, NodeId, RaftId } from '../../src/base/ids.js';

@@ -1,4 +1,4 @@
-/** Starting, restarting, and the contract of Ready. */
+/** Tests startup, restart and the Ready contract. */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { MemoryStorage } from '../support/memory-storage.js';

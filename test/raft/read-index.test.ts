@@ -1,4 +1,4 @@
-/** Linearizable reads (Raft thesis, 6.4). */
+/** Tests linearizable reads (Raft thesis, 6.4). */
 import { describe, expect, it } from 'vitest';
 import { Network } from './network.js';
 import { accepted, ofType, TestNode } from './test-node.js';

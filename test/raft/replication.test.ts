@@ -1,4 +1,4 @@
-/** Bringing logs together: reordered, repeated and lost messages, conflicts, and what is safe to commit. */
+/** Tests log replication: reordered, duplicated and lost messages, conflicts, and what is safe to commit. */
 import { describe, expect, it } from 'vitest';
 import { Network } from './network.js';
 import { accepted, entry, ofType, TestNode } from './test-node.js';

@@ -1,4 +1,4 @@
-/** Random runs under faults; see chaos.ts for what happens in them and what is checked. */
+/** Performs randomized runs with faults. chaos.ts describes the faults and the checks. */
 import { describe, expect, it } from 'vitest';
 import type { RaftConfig } from '../../src/raft/config.js';
 import { Chaos } from './chaos.js';

@@ -1,4 +1,4 @@
-/** Followers that need what the leader's log no longer has (Raft paper, section 7). */
+/** Tests followers that need entries which the leader has compacted (Raft paper, section 7). */
 import { describe, expect, it } from 'vitest';
 import type { ConfState, Snapshot } from '../../src/raft/types.js';
 import { Network } from './network.js';

@@ -1,6 +1,6 @@
 /**
- * One Raft node with a disk in memory, for tests: carries out each Ready as a shell would, and remembers what came out.
- * Without a network; see network.ts.
+ * One Raft node with an in-memory disk, for tests. It processes each Ready as a shell would, and records the output. It
+ * has no network; see network.ts.
  */
 import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { Prng } from '../../src/base/prng.js';

@@ -1,4 +1,7 @@
-/** Plans to rebuild a segment, carried out with a real code on stripes whose parity shards have folded different segments. */
+/**
+ * Tests segment rebuild plans by executing them with a real erasure code, on stripes whose parity shards have folded
+ * different segments.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { erasureCode } from '../../src/erasure/erasure-code.js';

@@ -1,4 +1,7 @@
-/** What clients hear of keys that others write at other nodes: tests for a cluster that stands already (replies.test.ts). */
+/**
+ * Defines tests of the notifications that clients receive for keys written through other nodes. They run against an
+ * existing cluster (replies.test.ts).
+ */
 import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

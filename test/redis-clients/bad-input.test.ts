@@ -1,4 +1,4 @@
-/** Clients that do what they should not: the node answers what can be answered, and serves the others meanwhile. */
+/** Tests misbehaving clients. The node replies where it can, and keeps serving the other clients. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';

@@ -1,4 +1,4 @@
-/** What programs do with the clients that they have: each version with its own way to greet a server. */
+/** Tests typical use of real client libraries, each version of which has its own handshake. */
 import { Redis as Redis5 } from 'ioredis';
 import { Redis as Redis6 } from 'ioredis6';
 import { createClient as createClient5 } from 'redis5';

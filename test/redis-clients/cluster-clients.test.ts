@@ -1,4 +1,7 @@
-/** Clients of Redis Cluster: they learn who owns which slots, ask the owners, and learn anew when one is gone. */
+/**
+ * Tests Redis Cluster clients, which discover the slot owners, send requests to them, and refresh their map when an
+ * owner fails.
+ */
 import { Cluster as Cluster5 } from 'ioredis';
 import { Cluster as Cluster6 } from 'ioredis6';
 import { createCluster as createCluster5 } from 'redis5';

@@ -1,4 +1,4 @@
-/** Consumers on real clusters: a large reply crosses nodes, and a queue drains at the memory limit. */
+/** Tests consumers on real clusters: a large reply crosses nodes, and a queue drains at the memory limit. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { ProcessCluster } from '../support/process-cluster.js';

@@ -1,4 +1,4 @@
-/** Programs with a database each on one cluster, as they see each other: not at all. */
+/** Tests that applications which use separate databases on one cluster are isolated from each other. */
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';

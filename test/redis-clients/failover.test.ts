@@ -1,4 +1,7 @@
-/** What Redis clients see while a primary is killed under their requests: no write is lost, none is done twice, no read is stale, no wait ends. */
+/**
+ * Tests what Redis clients observe when a primary is killed with requests in flight. No write is lost or applied twice,
+ * no read is stale, and no blocked command is interrupted.
+ */
 import { expect, test } from 'vitest';
 import { asDcacheError } from '../../src/base/errors.js';
 import { untilRedundant } from '../process/ecc-scene.js';

@@ -1,4 +1,7 @@
-/** `dcache kv load redis://...`, as a person types it. Its source is another dcache, or one that stops in the middle. */
+/**
+ * Tests `dcache kv load redis://...` as an operator runs it. The source is another dcache, or a server that stops
+ * midway.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Scene } from '../process/harness.js';
 import { FakeRedis } from '../support/fake-redis.js';

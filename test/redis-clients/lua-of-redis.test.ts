@@ -1,4 +1,7 @@
-/** Scripts on a real Redis and here, one beside the other: those that are recorded, and drawn ones. Skipped, and said so, where there is none. */
+/**
+ * Compares recorded and randomly generated scripts on a real Redis and on dcache. Without a Redis, the tests are
+ * skipped with a notice.
+ */
 import { spawnSync } from 'node:child_process';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest';

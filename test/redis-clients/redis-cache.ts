@@ -1,4 +1,4 @@
-/** A Redis client whose errors say what became of a write, as the outcome in front of each error of the Redis port does. */
+/** A Redis client whose errors report the outcome of a write, which the Redis port puts at the start of each error. */
 import { Redis, ReplyError, type RedisOptions } from 'ioredis';
 import { DcacheError } from '../../src/base/errors.js';
 import type { LoadClient } from '../process/load/load.js';

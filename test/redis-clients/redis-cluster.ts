@@ -1,4 +1,4 @@
-/** Clusters of real processes under Redis clients. */
+/** Starts clusters of real processes for tests with Redis clients. */
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
 

@@ -1,4 +1,7 @@
-/** The replies of every command, byte for byte: but for ours.ts those of Redis 7.0.15, from which the scripts were made. */
+/**
+ * Checks the replies of every command byte for byte. Except for ours.ts, they are those of Redis 7.0.15, from which the
+ * scripts were recorded.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { WITNESSES } from '../../src/redis/scripts/command-events.js';

@@ -1,4 +1,6 @@
-/** What happens all at once: MULTI, WATCH and MSETNX where they differ from Redis, for keys that are not together; and scripts. */
+/**
+ * Tests atomicity: MULTI, WATCH and MSETNX where they differ from Redis, on keys in different hash slots, and scripts.
+ */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket, request } from '../support/redis-socket.js';

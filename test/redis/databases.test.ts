@@ -1,4 +1,7 @@
-/** What a connection asks for in the database that it has chosen: before all nodes know databases, and with the rights of a user. */
+/**
+ * Tests the requests of a connection in its selected database, both before all nodes support databases and under a
+ * user's permissions.
+ */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DATABASES_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { Access } from '../../src/service/access.js';

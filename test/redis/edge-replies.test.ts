@@ -1,4 +1,4 @@
-/** Replies of Redis 7.2 and later in corner cases, for each way in which a command can run. */
+/** Tests for the replies of Redis 7.2 and later in corner cases, for each way in which a command can run. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { FakeRedisPort } from '../support/fake-redis-port.js';

@@ -1,4 +1,6 @@
-/** Programs go on working when the cluster is upgraded before them, or they before the cluster: every method of the client library. */
+/**
+ * Tests that every method of the client library keeps working whether the cluster or the application is upgraded first.
+ */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';

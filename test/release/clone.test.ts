@@ -1,4 +1,4 @@
-/** The developer commands, run in a copy of the project: what is under test writes into its own folder. */
+/** Tests the developer commands in a copy of the project, because they write into the project's directory. */
 import { spawn, spawnSync } from 'node:child_process';
 import {
   cpSync,

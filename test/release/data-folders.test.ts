@@ -1,4 +1,7 @@
-/** Data folders of an earlier release, closed in order or left by a crash, have every entry for this build. */
+/**
+ * Tests that this build reads every entry from the data directories of an earlier release, after a clean shutdown or a
+ * crash.
+ */
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

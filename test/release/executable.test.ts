@@ -1,4 +1,4 @@
-/** The single executable, from an empty folder, without Node and without anything else on the PATH. */
+/** Tests the single executable from an empty directory, without Node or anything else on the PATH. */
 import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

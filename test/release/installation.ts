@@ -1,4 +1,7 @@
-/** The package in a folder, as `npm install -g` has it there: the files that `npm pack` lists, and the packages that it needs. */
+/**
+ * Installs the package into a directory as `npm install -g` would: the files that `npm pack` lists, and its
+ * dependencies.
+ */
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { cp, readdir, rm } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
- * The package as somebody's dependency, outside of the clone: installed in every way, with a node and a client each, and used by every kind of program.
- * Packages come from npm's cache where it has them.
+ * Tests the package as a dependency outside the clone. It is installed in every way, each with a node and a client, and
+ * used by every kind of application. Packages come from npm's cache where possible.
  */
 import { execFile } from 'node:child_process';
 import {

@@ -1,4 +1,4 @@
-/** Clusters whose nodes run an earlier release or this build, each as it is told. */
+/** Runs clusters in which each node can be set to run an earlier release or this build. */
 import { join } from 'node:path';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';

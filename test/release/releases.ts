@@ -1,4 +1,7 @@
-/** Earlier releases, whose promises this build keeps, and the programs of them that bin/test-release.mjs has put in place. */
+/**
+ * Lists the earlier releases that this build stays compatible with, and their programs, which bin/test-release.mjs has
+ * installed.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { listReleases, releaseFolder } from '../../bin/tooling/releases.mjs';

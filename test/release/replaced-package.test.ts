@@ -1,4 +1,6 @@
-/** One machine: the package is replaced where it is installed, under running nodes, which then restart one by one. */
+/**
+ * Tests an in-place upgrade on one machine. The package is replaced under running nodes, which then restart one by one.
+ */
 import { join } from 'node:path';
 import { Client, credentials } from '@grpc/grpc-js';
 import { beforeAll, expect, test } from 'vitest';

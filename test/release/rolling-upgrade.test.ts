@@ -1,4 +1,4 @@
-/** A running cluster of an earlier release is replaced by this build node by node, and loses nothing. */
+/** Tests that a rolling upgrade from an earlier release to this build loses no data. */
 import { describe, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { Contention } from '../process/load/contention.js';

@@ -1,4 +1,4 @@
-/** What nodes and commands of an earlier release show to programs is there in this build as well. */
+/** Tests that this build keeps the programmatic interface of an earlier release's running nodes and commands. */
 import { describe, expect, test } from 'vitest';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { RELEASES, type Release } from './releases.js';

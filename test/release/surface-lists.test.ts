@@ -1,4 +1,4 @@
-/** What an earlier release offers by name, as its files have it, is there in this build as well. */
+/** Tests that this build keeps every public name that the files of an earlier release declare. */
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** What programs and people outside can hold on to in a cluster that runs: `--json` fields, exit codes, HTTP routes and metrics, a line each. */
+/**
+ * Lists the public interface of a running cluster, one item per line: `--json` fields, exit codes, HTTP routes and
+ * metrics.
+ */
 import type { ReleaseScene } from './release-scene.js';
 
 /** In this order on an empty cluster; each once with --json. */

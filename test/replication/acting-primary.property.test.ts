@@ -1,4 +1,4 @@
-/** A primary that leads in place of the data holder, without the bytes of what it has folded. */
+/** Tests an acting primary, which replaces the data holder and lacks the bytes of the segments that it has folded. */
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

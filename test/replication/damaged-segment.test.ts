@@ -1,4 +1,4 @@
-/** A bit has flipped in a sealed segment of a primary. */
+/** Tests a bit flip in a sealed segment of a primary. */
 import { expect, test } from 'vitest';
 import { segmentOf } from '../../src/store/segments/layout.js';
 import { recordedStore } from './entry-fixture.js';

@@ -1,4 +1,4 @@
-/** Random requests, and a primary that decides them on a recorded store. */
+/** Provides random requests, and a primary that executes them on a recorded store. */
 import fc from 'fast-check';
 import { decodeHeader, EMPTY_HEADER, type EntryHeader } from '../../src/replication/entry-codec.js';
 import { KvDecisions } from '../../src/store/kv-decisions.js';

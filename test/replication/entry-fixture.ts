@@ -1,4 +1,4 @@
-/** A primary's store with a recorder, and receivers that apply what it records. */
+/** A fixture with a primary's store, its recorder, and receivers that apply the recorded entries. */
 import { headerOf, type EntryHeader } from '../../src/replication/entry-codec.js';
 import { EntryApplier, type ApplyHooks } from '../../src/replication/partition-state.js';
 import { EntryRecorder } from '../../src/replication/recorded-store.js';

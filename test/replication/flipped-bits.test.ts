@@ -1,4 +1,7 @@
-/** Bits that flip in open segments, which have no checksum yet: found at the seal, and mended from the others. */
+/**
+ * Tests bit flips in open segments, which have no checksum yet. They are detected at the seal and repaired from the
+ * other members.
+ */
 import { expect, it } from 'vitest';
 import { GroupWorld } from './group-world.js';
 

@@ -1,4 +1,4 @@
-/** Whole runs of a GroupWorld: interleavings with mishaps, quiet, checks, and so again. */
+/** Performs complete runs of a `GroupWorld`, repeating interleavings with faults, a quiet period and checks. */
 import { GroupWorld } from './group-world.js';
 
 const ROUNDS = 3;

@@ -1,10 +1,11 @@
 /**
- * One group of real GroupReplicas for random interleavings: links that deliver in order and break, a map that reaches each node in
- * its own time, nodes that crash and come back empty, or are short of memory for a moment, writes at whoever serves. Everything follows
- * from the seed: all parts draw from one stream of numbers. There is no lease here: a node that leaves the group has crashed, or has
- * let go.
+ * Runs one group of real GroupReplicas under random interleavings. Links deliver in order and break, and the map
+ * reaches each node at its own pace. Nodes crash and return empty, or are briefly short of memory. Writes go to
+ * whichever node serves. The seed determines everything, because all parts draw from one random stream. There are no
+ * leases: a node that leaves the group has either crashed or released it.
  *
- * This is the course of things: what happens next, and who is told. What the parts of it are and what has to hold is in group-world/.
+ * This file holds the control flow: what happens next, and which part is notified. The parts and the invariants are in
+ * group-world/.
  */
 import { Prng } from '../../src/base/prng.js';
 import type { Group } from '../../src/cluster/map/cluster-map.js';

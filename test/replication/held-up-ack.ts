@@ -1,6 +1,7 @@
 /**
- * An interleaving that random ones hardly come to: an acknowledgement is held up on its way until its receiver leads the partition
- * again, an epoch later, with other entries at the same indexes. Its sender has dropped what it vouches for.
+ * Plays an interleaving that random runs rarely reach. An acknowledgement is delayed until its receiver is primary of
+ * the partition again, an epoch later, with different entries at the same indexes. By then its sender has dropped the
+ * entries that it acknowledges.
  */
 import { assert } from '../../src/base/assert.js';
 import type { Incarnation, NodeId } from '../../src/base/ids.js';

@@ -1,4 +1,7 @@
-/** A whole group: k primaries, and m parity holders that apply what they log, fold what they seal and drop its bytes. */
+/**
+ * Tests a whole group of k primaries and m parity holders. The parity holders apply the primaries' logs, fold sealed
+ * segments and drop their bytes.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesEqual } from '../../src/base/bytes.js';

@@ -1,4 +1,7 @@
-/** Parity shards that are reset, refolded and released in any order, beside a plain table of what each stripe should have. */
+/**
+ * Tests parity shards that are reset, refolded and released in any order, against a plain table of each stripe's
+ * expected contents.
+ */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bytesEqual } from '../../src/base/bytes.js';

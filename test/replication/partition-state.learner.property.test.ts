@@ -1,4 +1,4 @@
-/** A learner's store, filled segment by segment while its primary goes on. */
+/** Tests a learner's store that is filled segment by segment while its primary keeps writing. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EntryApplier, type ApplyHooks } from '../../src/replication/partition-state.js';

@@ -1,4 +1,7 @@
-/** A segment whose bytes nobody has: its records end at the primary and at every member alike, and come back if that is taken back. */
+/**
+ * Tests a segment whose bytes no node has. Its records are deleted on the primary and on every member alike, and return
+ * if that entry is rolled back.
+ */
 import { expect, test } from 'vitest';
 import { EntryRecorder, undoEntry } from '../../src/replication/recorded-store.js';
 import { headerOf } from '../../src/replication/entry-codec.js';

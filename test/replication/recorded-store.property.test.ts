@@ -1,4 +1,7 @@
-/** Random requests at a primary, whose entries others apply, fold, take back: all hold the same at equal index. */
+/**
+ * Runs random requests on a primary whose entries other members apply, fold and roll back. All must have the same state
+ * at the same index.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { undoEntry } from '../../src/replication/recorded-store.js';

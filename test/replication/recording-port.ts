@@ -1,4 +1,4 @@
-/** A port that keeps what the core asks of it, for a test to look at or carry out afterwards. */
+/** A port that records the effects that the core requests, for a test to inspect or execute later. */
 import type { NodeId } from '../../src/base/ids.js';
 import type { DataMessage, GroupPort } from '../../src/replication/messages.js';
 

@@ -1,4 +1,4 @@
-/** An image with something of every kind in it, which no single place has; and the same of a journal. */
+/** Provides a sample image with content of every kind, which no real shard position has, and a similar journal. */
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { type JournalRecord, writeRecord } from '../../src/replication/journal-codec.js';
 import type { GroupImage } from '../../src/replication/group-image.js';

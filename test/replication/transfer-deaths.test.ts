@@ -1,4 +1,7 @@
-/** A learner with memory is filled while, at each message of the transfer in turn, somebody dies or a connection breaks. */
+/**
+ * Tests the resync of a learner that has kept its memory, with a crash or a broken connection at each message of the
+ * transfer in turn.
+ */
 import { describe, expect, it } from 'vitest';
 import { TRIES_ALL } from '../support/effort.js';
 import { GroupWorld } from './group-world.js';

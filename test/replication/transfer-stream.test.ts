@@ -1,4 +1,4 @@
-/** What a stream asks to be rebuilt, where segments are not at hand, while others are on their way to the learner. */
+/** Tests which missing segments a transfer stream has rebuilt while other segments are in flight to the learner. */
 import { expect, test } from 'vitest';
 import { EMPTY_HEADER } from '../../src/replication/entry-codec.js';
 import type { TransferTaken } from '../../src/replication/messages.js';

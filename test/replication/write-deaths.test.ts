@@ -1,6 +1,7 @@
 /**
- * Writes with their seals, folds, moves and releases, and somebody dies between any two messages: the primary before or after any
- * backup has the entry, a backup, or as many at once as the code bears.
+ * Tests writes, with their seals, folds, moves and releases, under a crash between any two messages. The victim is the
+ * primary before or after any replica has the entry, a replica, or as many nodes at a time as the erasure code
+ * tolerates.
  */
 import { describe, expect, it } from 'vitest';
 import { visitEntry } from '../../src/replication/entry-codec.js';

@@ -1,4 +1,4 @@
-/** What the page of a node shows of keys, from a real store. */
+/** Tests how a node's web dashboard shows keys, using a real store. */
 import { beforeEach, expect, test } from 'vitest';
 import { Access, UNAUTHENTICATED_IDENTITY, AuthContext } from '../../src/service/access.js';
 import { KeyLookup } from '../../src/reports/key-lookup.js';

@@ -1,4 +1,7 @@
-/** Resident memory in `cluster status`, `top` and the dashboard's data, including clusters with nodes that do not report it. */
+/**
+ * Tests resident memory in `cluster status`, `top` and the dashboard's data, including clusters with nodes that do not
+ * report it.
+ */
 import { describe, expect, test } from 'vitest';
 import { overviewTables } from '../../src/cli/tables/overview-tables.js';
 import { statusTable } from '../../src/cli/tables/status-table.js';

@@ -1,4 +1,7 @@
-/** Three nodes in this process whose functions are counted (marked-build.ts), but for those that a timer calls: they are no request's. */
+/**
+ * Runs three nodes in this process and counts the functions that they enter (marked-build.ts). Functions called from
+ * timers are excluded, because they belong to no request.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

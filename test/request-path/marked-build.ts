@@ -1,4 +1,4 @@
-/** A copy of the compiled sources in which each function says that it is entered. */
+/** Builds an instrumented copy of the compiled sources, in which each function reports that it is entered. */
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import ts from 'typescript';

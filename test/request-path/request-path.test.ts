@@ -1,6 +1,6 @@
 /**
- * How many functions and files one request enters, at all nodes together. A ruler: each detour makes the way longer, and none of them shows in a benchmark.
- * Whoever shortens the way lowers the bounds; SHOW_WAY=1 prints it.
+ * Counts the functions and files that one request enters, across all nodes. Each detour lengthens the request path, but
+ * none shows in a benchmark by itself. Lower the bounds when you shorten the path; SHOW_WAY=1 prints it.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { NodeOptions } from '../../src/node/node-options.js';

@@ -1,4 +1,4 @@
-/** Certificates that others refuse: who says why, and to whom. */
+/** Tests certificates that peers reject: which side reports the reason, and to whom. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { GrpcPeerTransport } from '../../src/grpc/peer/peer-transport.js';
 import { PeerServer } from '../../src/grpc/peer/peer-server.js';

@@ -1,6 +1,6 @@
 /**
- * Every call of gRPC, every command of the Redis port and every route of HTTP, asked by somebody who may not. They are taken from the tables that
- * the ports are made of, so a new one is asked as well.
+ * Tries every gRPC call, Redis command and HTTP route as an unauthorized client. They are taken from the tables that
+ * define the listeners, so new ones are covered automatically.
  */
 import { Client, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** Who gets through the guard of a port, and what is known of them then. */
+/** Tests which connections a port guard admits, and the identity that it establishes for them. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';

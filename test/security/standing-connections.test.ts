@@ -1,4 +1,7 @@
-/** Connections that stand while a node learns which users there are, or while these change. Programs say who they are once for each connection. */
+/**
+ * Tests connections that stay open while a node learns its users, or while the users change. Clients authenticate once
+ * per connection.
+ */
 import { afterEach, describe, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';

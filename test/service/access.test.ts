@@ -1,4 +1,4 @@
-/** Who may do what, and what becomes of connections whose user changes. */
+/** Tests authorization, and what happens to connections whose user changes. */
 import { describe, expect, test } from 'vitest';
 import { PasswordLogins } from '../../src/security/logins.js';
 import { hashPassword } from '../../src/security/passwords.js';

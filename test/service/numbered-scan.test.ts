@@ -1,4 +1,4 @@
-/** Scans by numbers over partitions whose keys come and go between two pages. */
+/** Tests scans with numeric cursors over partitions whose keys are added and removed between pages. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { scanAll } from '../../src/actors/ecc/ecc-router.js';

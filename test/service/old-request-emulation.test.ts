@@ -1,4 +1,7 @@
-/** What is made of old requests does what the new ones do, on a real store whose answers arrive in any order. */
+/**
+ * Tests that emulation with old requests behaves like the new requests, on a real store whose replies arrive in any
+ * order.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { emulateWithOldRequests } from '../../src/service/old-request-emulation.js';

@@ -1,4 +1,4 @@
-/** What a person asks the leader for, whoever that is. */
+/** Sends an operator's requests to the current leader. */
 import { DcacheError, asDcacheError } from '../../src/base/errors.js';
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { World } from './world.js';

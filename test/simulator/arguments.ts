@@ -1,4 +1,4 @@
-/** The arguments of `npm run simulate`, and what it says of them. */
+/** Parses the arguments of `npm run simulate`, and defines its help text. */
 import { parseArgs } from 'node:util';
 import { isMode, type Mode } from '../../src/base/ids.js';
 import { parseCut, type Cut } from './minimize/cut.js';

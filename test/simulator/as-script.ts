@@ -1,4 +1,7 @@
-/** An operation as a script in Lua, which reads what is there, and then writes: whatever comes between the two would show in the history. */
+/**
+ * Expresses an operation as a Lua script that reads and then writes. Any interleaving between the two would show in the
+ * history.
+ */
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
 import { assert } from '../../src/base/assert.js';

@@ -1,4 +1,7 @@
-/** One request and its answer between two hosts: at most once, each way may be lost, and a process may end in between. */
+/**
+ * Simulates one request and its reply between two hosts. Delivery is at most once, either direction may be lost, and a
+ * process may exit in between.
+ */
 import { DcacheError } from '../../src/base/errors.js';
 import type { Network } from './network.js';
 import type { SimThread } from './thread.js';

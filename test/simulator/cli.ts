@@ -1,4 +1,7 @@
-/** `npm run simulate`: runs seeds and says what they found. Flags and exit codes: arguments.ts. */
+/**
+ * Implements `npm run simulate`, which runs seeds and reports their findings. arguments.ts defines the flags and exit
+ * codes.
+ */
 import { writeFileSync } from 'node:fs';
 import type { Mode } from '../../src/base/ids.js';
 import { kvCodec } from '../checker/history-codec.js';

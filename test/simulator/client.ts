@@ -1,6 +1,7 @@
 /**
- * A client: one operation after the other, against one node until that does not answer. As the real one (src/client) it
- * tries again by itself what is definitely not done, and reads always. What it saw goes into the history.
+ * A simulated client. It runs operations sequentially against one node until that node stops replying. Like the real
+ * client (src/client), it retries requests that are definitely not done, and always retries reads. Its observations go
+ * into the history.
  */
 import { FirstCluster } from '../../src/grpc/cluster-bond.js';
 import { assert } from '../../src/base/assert.js';

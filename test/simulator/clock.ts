@@ -1,4 +1,4 @@
-/** The wall clock of one host: it drifts, and somebody may set it. */
+/** Simulates the wall clock of one host, which drifts and may be stepped. */
 import type { VirtualTime } from './virtual-time.js';
 
 const START_MS = Date.UTC(2026, 0, 1);

@@ -1,4 +1,4 @@
-/** One cluster of a run with its clients, from its first start to its recovery; and what was wrong with it. */
+/** Runs one cluster and its clients from the first start through recovery, and reports any failure. */
 import { operationsOf } from '../checker/recorder.js';
 import { checkLinearizability, type CheckReport } from '../checker/check.js';
 import { kvModel, type KvInput, type KvResult, type KvState } from '../checker/kv-model.js';

@@ -1,8 +1,9 @@
 /**
- * Databases of Redis' clients: each client has a value that it moves between them, from slot to slot, and keys in a database that everybody flushes.
+ * Checks Redis databases. Each client has a value that it moves between databases, and thus between slots, and keys in
+ * a database that all clients flush.
  *
- * The copy is written before the source goes, whatever fails between: the value is always somewhere. A flush takes what was set before it, and nothing of
- * other databases.
+ * The copy is written before the source is deleted, so the value always exists somewhere, whatever fails in between. A
+ * flush deletes what was set before it, and nothing in other databases.
  */
 import { inSteps } from '../../src/redis/commands/rename-commands.js';
 import { DcacheError } from '../../src/base/errors.js';

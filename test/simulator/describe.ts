@@ -1,4 +1,4 @@
-/** What a run has come to, in words. */
+/** Formats the outcome of a run as text. */
 import type { Verdict } from './cluster.js';
 import type { RunReport } from './run.js';
 import type { Parameters } from './scenario/parameters.js';

@@ -1,4 +1,4 @@
-/** Dictionaries that came and went in a run, as the nodes were told. */
+/** Counts the dictionaries that were added and dropped in a run, as reported to the nodes. */
 import type { Dictionaries } from '../../src/cluster/dictionaries/dictionaries.js';
 
 export class DictionaryCounts {

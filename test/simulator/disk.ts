@@ -1,7 +1,7 @@
 /**
- * A node's disk: the log in memory behind the timing and the mishaps of a real one. A write is one transaction, so a crash
- * leaves all of it or nothing; a commit index that moves alone is not flushed and may be lost. What was written stays when
- * the process ends; `SimDisk` itself is replaced when the disk is lost.
+ * Simulates a node's disk: an in-memory log with the timing and faults of a real disk. A write is one transaction, so a
+ * crash keeps all of it or none. A change of only the commit index is not flushed and may be lost. Written data
+ * survives the process; `SimDisk` itself is replaced when the disk is lost.
  */
 import { decodeDescription } from '../../src/actors/control/snapshots/snapshot-description.js';
 import { assert } from '../../src/base/assert.js';

@@ -1,8 +1,8 @@
 /**
- * I2: what has expired does not come back. Clocks jump in a simulation, so how long a key lives says nothing; but once somebody has
- * been told that it is gone, no later read gives a version that was there before. Watches the keys with a time to live.
+ * Checks I2 on the keys with a TTL: an expired value never reappears. Clocks jump in a simulation, so a key's lifetime
+ * proves nothing. However, once a client has seen the key as gone, no later read may return an earlier version.
  *
- * When everything is healed, how long a key lives does say something, wherever the clocks have been before.
+ * After all faults have healed, a key's lifetime is checked too, wherever the clocks were before.
  */
 
 /** Clocks run at half the pace of the world at least. */

@@ -1,4 +1,7 @@
-/** The kinds of faults, and how often each happened: a simulation that never does what it claims to do proves nothing. */
+/**
+ * Lists the kinds of faults and counts how often each occurred, because a simulation that never injects the faults it
+ * claims to proves nothing.
+ */
 
 import type { Mode } from '../../src/base/ids.js';
 

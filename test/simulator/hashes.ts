@@ -1,9 +1,10 @@
 /**
- * Hashes, whose fields are to the history what keys are: each is linearizable by itself, and whatever ends the hash deletes all of them at some moment
- * between question and answer. Other fields make the hashes large enough to be cut into buckets.
+ * Checks hashes, whose fields the history treats like keys. Each field is linearizable by itself, and an operation that
+ * removes the hash deletes all fields at some point between its request and its reply. Additional fields make the
+ * hashes large enough to be split into buckets.
  *
- * That a change happens as a whole is looked at apart: two fields are only ever written together, to the same value, and whoever reads both at once
- * finds them equal.
+ * Atomicity is checked separately: two fields are always written together, to the same value, and a read of both must
+ * find them equal.
  */
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';

@@ -1,4 +1,4 @@
-/** Carries batches one way between two threads of a simulated process, in order, with a delay. */
+/** Carries batches in one direction between two threads of a simulated process, in order and with a delay. */
 import type { Prng } from '../../src/base/prng.js';
 import type { SimThread } from './thread.js';
 import type { VirtualTime } from './virtual-time.js';

@@ -1,8 +1,8 @@
 /**
- * What must hold at every moment, whatever happens. Fed by the disks, the control sides and the state machines of all nodes;
- * knows everything that any of them ever did. Keeps the first violation.
+ * Checks the invariants that must hold at every moment. It observes the disks, control sides and state machines of all
+ * nodes, remembers everything that they did, and keeps the first violation.
  *
- * The names of Raft's properties are those of the Raft paper, figure 3.
+ * The Raft properties have their names from the Raft paper, figure 3.
  */
 import { Fnv32 } from '../../src/base/fnv.js';
 import type { LogBatch, LogIdentity } from '../../src/raft/log-store.js';

@@ -1,6 +1,7 @@
 /**
- * Sorted sets of many buckets that grow, shrink, change their names and end in every way, by scripts. Each has its members twice, in pages and as fields,
- * all over its buckets: whoever reads one finds both alike, unless a part is missing, or one of an earlier set has come back (I26).
+ * Checks sorted sets of many buckets, which scripts grow, shrink, rename and remove in every possible way. Each set
+ * stores its members twice, in pages and as fields, across all its buckets. A reader finds both copies equal unless a
+ * part is missing or a part of an earlier set has reappeared (I26).
  */
 import { encodeProgram } from '../../src/redis/scripts/program.js';
 import { DcacheError } from '../../src/base/errors.js';

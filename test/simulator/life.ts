@@ -1,7 +1,7 @@
 /**
- * One life of a simulated process: the objects of the real node (src/node/node.ts), put together in the same way on two
- * simulated threads. Commands and events go from thread to thread in batches, in order, with a delay. What the main thread does
- * with data is the business of the mode (sim-mode.ts).
+ * One incarnation of a simulated process. It wires the objects of the real node (src/node/node.ts) in the same way, on
+ * two simulated threads. Commands and events pass between the threads in batches, in order and with a delay. The mode
+ * determines how the main thread handles data (sim-mode.ts).
  */
 import { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlRequests } from '../../src/actors/control/control-options.js';

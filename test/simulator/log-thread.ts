@@ -1,4 +1,7 @@
-/** The Raft log of ecc mode in the simulator: a copy in the control thread, and a thread that writes to the simulated disk. */
+/**
+ * Simulates the Raft log of ecc mode, which consists of a copy in the control thread and a thread that writes to the
+ * simulated disk.
+ */
 import type { ControlDeps } from '../../src/actors/control/control-options.js';
 import { logActivityPublisher, newLogActivityMemory } from '../../src/actors/control/raft/log-watch.js';
 import { applyLogWrite, contentsOf, type LogWrite } from '../../src/raft/log-writes.js';

@@ -1,6 +1,6 @@
 /**
- * The machines of a run with their addresses, which all its clusters share. A node is at home on one of them; when it has moved away, the
- * next to come may be of another cluster, while others still call there.
+ * Tracks the machines of a run and their addresses, which all its clusters share. A node runs on one machine. After it
+ * moves away, a node of another cluster may take the machine while peers still connect to that address.
  */
 import { MAX_DEFAULT_NODES, defaultNode, type DefaultNode } from '../../src/cluster/default-layout.js';
 import { assert } from '../../src/base/assert.js';

@@ -1,4 +1,4 @@
-/** The program behind `npm run simulate`. */
+/** The entry point of `npm run simulate`. */
 import { simulate } from './cli.js';
 
 process.exitCode = await simulate(process.argv.slice(2), (line) => console.log(line));

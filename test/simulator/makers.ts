@@ -1,9 +1,9 @@
 /**
- * I14: what somebody computed because its key was missing is not stored when the key was written to meanwhile. A few keys that are read with
- * a note of the miss, deleted, and set on condition of a miss that somebody was told some time ago.
+ * Checks I14: a value computed after a miss is not stored if the key was written in the meantime. A few keys are read
+ * with miss tracking, deleted, and set conditionally on a miss that a client received some time earlier.
  *
- * Requests that overlap may be decided in either order. So only a write counts that was asked for when the miss had been told, and answered
- * before the set was asked for.
+ * Overlapping requests may execute in either order. A write therefore counts only if it was sent after the miss was
+ * returned, and acknowledged before the set was sent.
  */
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';

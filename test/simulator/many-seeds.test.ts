@@ -1,4 +1,7 @@
-/** Simulated clusters under as many seeds as it takes to come to everything there is; at every change only the first of them run, by the other files. */
+/**
+ * Runs simulated clusters with enough seeds to reach every situation. On each change, only the first of these seeds
+ * run, from the other test files.
+ */
 import { describe, expect, test } from 'vitest';
 import { describeFailure } from './describe.js';
 import { run } from './run.js';

@@ -1,4 +1,4 @@
-/** Which configuration is in force from which entry on, worked out from the committed entries alone. */
+/** Derives, from the committed entries alone, which configuration is in effect from which entry on. */
 import { decodeConfChange } from '../../src/raft/conf-change.js';
 import { changeConfiguration } from '../../src/raft/configuration.js';
 import { majorityIndex } from '../../src/raft/quorum.js';

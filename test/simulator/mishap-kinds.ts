@@ -1,4 +1,4 @@
-/** The kinds of mishaps, beside those that befall single messages (network.ts). */
+/** Defines the kinds of faults, except those that affect single messages (network.ts). */
 import type { Prng } from '../../src/base/prng.js';
 import { majorityOf } from '../../src/cluster/view.js';
 import type { FaultKind } from './fault-counts.js';
@@ -173,8 +173,9 @@ export function pause(context: MishapContext, { life }: SimNode, threads: 'both'
 }
 
 /**
- * Whether the cluster promises to bear it: a majority of the voters, of both halves while the
- * membership changes, keeps its disk, as every node sees it; and whoever lost his disk before has been replaced.
+ * Returns whether the cluster is guaranteed to tolerate the loss of the victim's disk. In every node's view, a majority
+ * of the voters must keep their disks, in both halves during a membership change. Every node that lost its disk earlier
+ * must have been replaced.
  */
 function mayLoseDisk(world: World, victim: SimNode): boolean {
   const intact = new Set<number>();

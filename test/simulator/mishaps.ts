@@ -1,6 +1,7 @@
 /**
- * What goes wrong during the safety phase, as the schedule of the run has it (scenario/fault-parameters.ts). Every mishap ends by
- * itself or when everything is healed, and draws from a stream of its own: it is the same whatever else is left out.
+ * Injects the faults of the safety phase according to the run's schedule (scenario/fault-parameters.ts). Every fault
+ * ends by itself or when everything is healed. Each draws from its own random stream, so it is unaffected by the
+ * omission of others.
  */
 import { assert } from '../../src/base/assert.js';
 import { Prng } from '../../src/base/prng.js';

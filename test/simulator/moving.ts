@@ -1,7 +1,8 @@
 /**
- * Nodes that come back on another machine, with their disk or without: alone, or all of a cluster, since each may; to a machine that was left
- * by somebody, to a new one, or to that of another node which gets theirs. Whoever starts a process tells it where all others are
- * then; those that run find out by themselves.
+ * Restarts nodes on another machine, with or without their disks. Any node may move, so one node or all nodes of a
+ * cluster do. The target is a vacated machine, a new one, or that of another node, which takes the first one's machine
+ * in exchange. A starting process is given the current addresses of all other nodes; running nodes discover the change
+ * themselves.
  */
 import type { Prng } from '../../src/base/prng.js';
 import type { SimNode } from './node.js';

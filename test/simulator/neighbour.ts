@@ -1,7 +1,7 @@
 /**
- * Another cluster beside the one that a run is about, with nodes of the same names and mode: one that is founded while nodes of the first
- * still call at the address that it begins at, or one that has stood for a while when its nodes move there. Each has to keep to
- * itself, and to go on serving.
+ * Runs a second cluster, with the same node names and mode, next to the cluster under test. It is either founded at an
+ * address that nodes of the first cluster still connect to, or has been running for a while when its nodes move there.
+ * Each cluster must stay isolated and keep serving.
  */
 import type { Logger } from '../../src/base/log.js';
 import { NO_CAP } from '../../src/store/reclaim/memory-cap.js';

@@ -1,6 +1,6 @@
 /**
- * What lies between the hosts: takes each packet to its end, late, twice or never. Cuts are per direction, so that a
- * split may let one side hear the other. What a packet means is its sender's business.
+ * Simulates the network between hosts. It delivers each packet late, twice or never, and does not interpret its
+ * contents. Cuts are per direction, so a partition may be asymmetric.
  */
 import type { Prng } from '../../src/base/prng.js';
 import type { FaultCounts } from './fault-counts.js';

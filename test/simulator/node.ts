@@ -1,4 +1,7 @@
-/** A simulated node and what lasts beyond one process of it: its name, its disk, its clock. Starts and ends lives. */
+/**
+ * A simulated node with the state that outlives its processes: its name, disk and clock. It starts and ends
+ * incarnations.
+ */
 import { assert } from '../../src/base/assert.js';
 import type { NodeId } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';

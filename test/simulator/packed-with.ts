@@ -1,4 +1,4 @@
-/** With which dictionaries the values of a store are packed, as far as their bytes are there. */
+/** Returns the dictionaries that a store's values are compressed with, for the values whose bytes are held locally. */
 import { dictionaryOf } from '../../src/compression/value-packer.js';
 import { IndexCursor } from '../../src/store/index/hash-index.js';
 import { offsetOf, segmentOf } from '../../src/store/segments/layout.js';

@@ -1,7 +1,7 @@
 /**
- * The PeerTransport of a simulated node. As the real one (grpc/peer/peer-link.ts) it greets a peer before it sends, sends
- * from then on to that life of that peer only, and begins again when the connection breaks; unlike the real one it may
- * lose, double and reorder what it sends, which Raft has to bear.
+ * Implements `PeerTransport` for a simulated node. Like the real one (grpc/peer/peer-link.ts), it completes a handshake
+ * before it sends, then sends only to that incarnation of the peer, and starts over when the connection breaks. Unlike
+ * the real one, it may lose, duplicate and reorder messages, which Raft must tolerate.
  */
 import type { ControlMessage } from '../../src/actors/control/control-message.js';
 import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../src/actors/control/ports.js';

@@ -1,4 +1,4 @@
-/** raft mode in the simulator: every node has a replica of the store, fed by the log. */
+/** Implements Raft mode in the simulator. Every node has a replica of the store, to which it applies the log. */
 import { Compression } from '../../src/actors/compression/compression.js';
 import type { ControlRequests } from '../../src/actors/control/control-options.js';
 import { DataSide } from '../../src/actors/raft-mode/data-side.js';

@@ -1,4 +1,4 @@
-/** Situations that clients are to come to in many runs together, counted as they do. */
+/** Lists the situations that clients must reach over many runs, and counts their occurrences. */
 import type { Mode } from '../../src/base/ids.js';
 
 const IN_ANY_MODE = [

@@ -1,6 +1,6 @@
 /**
- * What an administrator does to replace a node: takes it out of the cluster, wipes it, lets the cluster expect it, starts it.
- * Goes on, whoever leads, until the cluster has said that each step is in force.
+ * Replaces a node as an operator would: removes it from the cluster, wipes it, makes the cluster expect it, and starts
+ * it. Each step is retried, across leader changes, until the cluster confirms that it has taken effect.
  */
 import { DcacheError } from '../../src/base/errors.js';
 import { atLeader, pause, reportDefect, type Step } from './administrator.js';

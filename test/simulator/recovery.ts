@@ -1,6 +1,7 @@
 /**
- * The liveness phase: everything works again, so within a bound every client gets an answer, what has a time to live ends
- * with it, absolute times follow corrected clocks, all nodes vote again, and all have applied the same and are in the same state.
+ * Runs the liveness phase. All faults are healed, so within a bound every client gets a reply, keys expire with their
+ * TTL, absolute times follow corrected clocks, all nodes are voters again, and all have applied the same entries and
+ * have the same state.
  */
 import type { SimClient } from './client.js';
 import { HASH_KEYS } from './hashes.js';

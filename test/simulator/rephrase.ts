@@ -1,4 +1,7 @@
-/** The same operation in other words: by the requests that take several steps at once, or a part, and come to the same. */
+/**
+ * Rewrites an operation as an equivalent request of another kind: one that performs several steps atomically, or that
+ * addresses a part of the value.
+ */
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';

@@ -1,7 +1,8 @@
 /**
- * Client requests over the simulated network, with the outcomes that the real session (grpc/session/session-client.ts)
- * tells: until a request has left it is definitely not done; from then on a broken connection leaves a write unknown. Both ends look
- * whether they are of one cluster, as those of a session do.
+ * Carries client requests over the simulated network, with the outcomes that the real session
+ * (grpc/session/session-client.ts) reports. Until a request has been sent, it is definitely not done. After that, a
+ * broken connection leaves the outcome of a write unknown. As in a session, both ends verify that they belong to the
+ * same cluster.
  */
 import type { ClusterBond } from '../../src/grpc/cluster-bond.js';
 import type { Forwarder } from '../../src/actors/data/request-router.js';

@@ -1,6 +1,7 @@
 /**
- * One run: a cluster is founded, clients work while things go wrong (safety phase), everything heals, and the cluster has
- * to recover and to agree (liveness phase); then the clients' history is checked. Everything follows from the seed.
+ * Performs one run. A cluster is founded, and clients work while faults are injected (safety phase). Then all faults
+ * heal, and the cluster must recover and converge (liveness phase). Finally the clients' history is checked. The seed
+ * determines everything.
  */
 import { assert } from '../../src/base/assert.js';
 import type { Mode } from '../../src/base/ids.js';

@@ -1,4 +1,7 @@
-/** For how long who leads has heard nothing of others, by true time: counted by whoever looks at what follows from that. */
+/**
+ * Measures, in true time, how long a leader has heard nothing from each other node. The checkers that depend on these
+ * silences do the recording.
+ */
 
 interface Silence {
   readonly lastMs: number;

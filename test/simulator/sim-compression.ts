@@ -1,4 +1,6 @@
-/** What compresses values at a node of the simulator: dictionaries come and go all the time, whether they are of use or not. */
+/**
+ * Configures compression for a simulated node. Dictionaries are added and dropped constantly, whether or not they help.
+ */
 import type { CompressionOptions } from '../../src/actors/compression/compression.js';
 import type { Prng } from '../../src/base/prng.js';
 import { tryDictionary } from '../../src/compression/dictionary-trial.js';

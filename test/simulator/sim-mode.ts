@@ -1,6 +1,6 @@
 /**
- * What differs between the modes of dcache in a simulation: the data side of a process, what goes wrong, what has to hold. One
- * object a run: raft-mode.ts or ecc/ecc-mode.ts.
+ * Abstracts what differs between dcache's modes in a simulation: the data side of a process, the faults and the
+ * invariants. Each run has one implementation, from raft-mode.ts or ecc/ecc-mode.ts.
  */
 import type { KvInput, KvResult } from '../checker/kv-model.js';
 import type { HistoryEvent } from '../checker/recorder.js';

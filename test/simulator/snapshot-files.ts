@@ -1,6 +1,7 @@
 /**
- * The folder of snapshots on a simulated disk. Every step takes time; a file is there when `finish` has resolved, whole,
- * and what was not finished is gone when the process ends. Both threads of a process work on the same folder.
+ * Simulates the snapshot directory on a simulated disk. Every step takes time. A file exists, complete, once `finish`
+ * has resolved, and unfinished files disappear when the process exits. Both threads of a process use the same
+ * directory.
  */
 import { crc32c } from '../../src/base/crc32c.js';
 import { DcacheError } from '../../src/base/errors.js';

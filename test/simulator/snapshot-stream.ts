@@ -1,6 +1,6 @@
 /**
- * A snapshot on its way from node to node, piece by piece, as grpc/peer/snapshot-stream.ts does it. When anything goes
- * wrong, the receiver throws away what it has.
+ * Transfers a snapshot between nodes piece by piece, as grpc/peer/snapshot-stream.ts does. On any failure, the receiver
+ * discards what it has received.
  */
 import type { PeerHandler, SnapshotReceiver } from '../../src/actors/control/ports.js';
 import { DcacheError } from '../../src/base/errors.js';

@@ -1,7 +1,7 @@
 /**
- * One thread of a simulated process: its event loop, which handles one task at a time in order of arrival, and its timers.
- * It can be held up (a garbage collection, a SIGSTOP, a slow disk) and it ends with its process; its clock runs at a rate of
- * its own.
+ * One thread of a simulated process, with its timers and an event loop that runs one task at a time in arrival order.
+ * It can be stalled (by a garbage collection, a SIGSTOP or a slow disk), and it exits with its process. Its clock runs
+ * at its own rate.
  */
 import type { Scheduler } from '../../src/actors/runtime/scheduler.js';
 import type { VirtualTime } from './virtual-time.js';

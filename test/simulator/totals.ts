@@ -1,4 +1,4 @@
-/** What many runs did together. */
+/** Aggregates the statistics of many runs. */
 import type { Mode } from '../../src/base/ids.js';
 import { FaultCounts, faultsOf } from './fault-counts.js';
 import type { RunReport } from './run.js';

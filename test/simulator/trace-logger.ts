@@ -1,4 +1,4 @@
-/** The lines of a traced run: its events and, among them, what the nodes log. */
+/** Prints a traced run: its events, interleaved with the nodes' log lines. */
 import type { LogFields, Logger, LogLevel } from '../../src/base/log.js';
 import type { RunOptions } from './run.js';
 

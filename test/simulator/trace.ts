@@ -1,6 +1,6 @@
 /**
- * What happened in a run, as a digest that is equal for equal runs, and as lines for people if they are wanted.
- * The digest is over every event with its time and its details, in order; two lanes of 32 bits.
+ * Records the events of a run as a digest that is equal for equal runs, and optionally as readable lines. The digest
+ * covers every event with its time and details, in order, and has two lanes of 32 bits.
  */
 
 /** Details of an event: plain values, the same in every run of the seed. */

@@ -1,6 +1,6 @@
 /**
- * A transaction happens as a whole or not at all, whatever fails: pairs of keys that are only ever written together, to the same value, and
- * deleted together. Whoever reads both at once finds them equal.
+ * Checks that transactions are atomic under any failure. Pairs of keys are always written together, to the same value,
+ * and deleted together. An atomic read of both must find them equal.
  */
 import type { Prng } from '../../src/base/prng.js';
 import { ALWAYS, FOREVER, type KeyRequest, type KvReply, type KvRequest } from '../../src/store/requests.js';

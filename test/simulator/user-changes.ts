@@ -1,4 +1,4 @@
-/** In every other run somebody changes the users now and then, while things go wrong. */
+/** Changes the users occasionally while faults are injected, in every other run. */
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
 import { ROLES, type UserChange } from '../../src/cluster/users/users.js';
 import { atLeader, pause, reportDefect } from './administrator.js';

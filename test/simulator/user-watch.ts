@@ -1,6 +1,7 @@
 /**
- * Users change by committed commands alone: what a node tells its main thread is what the log led to at some index, never older than what was
- * committed when this life of the node began, and never older than what it has told before.
+ * Checks that users change only through committed commands. The users that a node reports to its main thread are the
+ * state of the log at some index. That state is never older than what was committed when the incarnation started, nor
+ * older than what the node reported before.
  */
 import { ENTRY_KIND } from '../../src/base/entry-kind.js';
 import { toHex } from '../../src/base/bytes.js';

@@ -1,6 +1,6 @@
 /**
- * The one clock and the one queue of a simulated world. Everything that happens is an event here; events of one instant
- * happen in the order in which they were put down, so a run depends on nothing but what is put down.
+ * The single clock and event queue of a simulated world. Everything that happens is an event in this queue. Events at
+ * the same instant run in the order in which they were scheduled, so a run depends only on what is scheduled.
  */
 import { Heap } from '../oracle/heap.js';
 

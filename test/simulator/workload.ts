@@ -1,4 +1,4 @@
-/** Which operations a client asks for, how they look as requests, and how replies look in a history. */
+/** Chooses a client's operations, and converts them to requests and their replies to history results. */
 import { assert } from '../../src/base/assert.js';
 import type { Prng } from '../../src/base/prng.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest, type Lifetime } from '../../src/store/requests.js';

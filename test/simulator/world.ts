@@ -1,4 +1,4 @@
-/** Everything that a cluster of a run consists of, and where its parts meet: time, network, nodes, clients, and who watches them. */
+/** Connects all parts of one cluster in a run: time, network, nodes, clients and checkers. */
 import type { NodeId } from '../../src/base/ids.js';
 import { NULL_LOGGER, type Logger } from '../../src/base/log.js';
 import { Prng } from '../../src/base/prng.js';

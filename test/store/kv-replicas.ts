@@ -1,6 +1,6 @@
 /**
- * Stores of raft mode that apply the same log, one of which is now and then replaced by one that was restored from a snapshot and has
- * caught up. Whatever is asked, all have to say the same.
+ * Runs Raft mode stores that apply the same log. Occasionally one is replaced by a store that was restored from a
+ * snapshot and has caught up. All must give the same reply to every request.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';

@@ -1,4 +1,7 @@
-/** Random requests to stores of raft mode, and what else happens to them: time, caps, snapshots. Few keys, so that they meet. */
+/**
+ * Generates random requests for Raft mode stores, and other events: time, memory limits and snapshots. It uses few
+ * keys, so that requests collide.
+ */
 import fc from 'fast-check';
 import { ALL_DATABASES, keyIn } from '../../src/store/databases.js';
 import { POLICIES, type MemoryRules } from '../../src/store/reclaim/memory-cap.js';

@@ -1,4 +1,4 @@
-/** Stores of raft mode with small segments, and what tests do with them. */
+/** Provides Raft mode stores with small segments, and test helpers for them. */
 import { expect } from 'vitest';
 import { concatBytes } from '../../src/base/bytes.js';
 import { ALWAYS, FOREVER, type Lifetime } from '../../src/store/requests.js';

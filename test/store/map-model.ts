@@ -1,4 +1,7 @@
-/** The store as plainly as it can be said: a Map, no memory, no cap. What the segment store is compared with. */
+/**
+ * The reference model that the segment store is compared with: a plain Map, without memory management or a memory
+ * limit.
+ */
 import { toHex } from '../../src/base/bytes.js';
 import type { Condition, LookUp } from '../../src/store/segments/store-options.js';
 

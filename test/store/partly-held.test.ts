@@ -1,4 +1,4 @@
-/** What ends in a store that may be without the bytes of sealed segments, as at an acting primary. */
+/** Tests deletion in a store that may lack the bytes of sealed segments, as on an acting primary. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { editHash } from '../../src/store/hashes/hash-edits.js';
 import { NO_STRIPE } from '../../src/store/segments/segment.js';

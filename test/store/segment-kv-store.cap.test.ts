@@ -1,4 +1,7 @@
-/** The memory cap of the store of raft mode: who is refused or evicted, and how long that takes. */
+/**
+ * Tests the memory limit of the Raft mode store: which writes are refused, which keys are evicted, and how long that
+ * takes.
+ */
 import { describe, expect, test } from 'vitest';
 import type { EvictionPolicy } from '../../src/store/reclaim/memory-cap.js';
 import { ALWAYS } from '../../src/store/requests.js';

@@ -1,4 +1,7 @@
-/** Values that come packed in the log of raft mode, from leaders who knew other dictionaries than are open at that place. */
+/**
+ * Tests compressed values in the Raft mode log, from leaders that knew other dictionaries than those open at that log
+ * position.
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { dictionaryOf, ValuePacker } from '../../src/compression/value-packer.js';
 import type { KeyWrite } from '../../src/store/requests.js';

@@ -1,4 +1,7 @@
-/** The store of raft mode against the Map store: whatever is asked, both say the same, and replicas stay equal to the byte. */
+/**
+ * Tests the Raft mode store against the Map store. Both give the same reply to every request, and replicas stay
+ * byte-identical.
+ */
 import fc from 'fast-check';
 import { test } from 'vitest';
 import { MapStore } from '../oracle/map-store.js';

@@ -1,4 +1,7 @@
-/** What the store of raft mode promises beyond what the Map store does (segment-kv-store.property.test.ts): bounded work, memory. */
+/**
+ * Tests the guarantees of the Raft mode store beyond those of the Map store (segment-kv-store.property.test.ts):
+ * bounded work and memory.
+ */
 import { describe, expect, test } from 'vitest';
 import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../src/base/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';

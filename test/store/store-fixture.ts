@@ -1,4 +1,4 @@
-/** Stores small enough that a few hundred writes seal, clean, fragment and evict. */
+/** Provides stores so small that a few hundred writes cause sealing, cleaning, fragmentation and eviction. */
 import { bytesEqual } from '../../src/base/bytes.js';
 import { type HashSeed, type KeyHash, SipKeyHash } from '../../src/store/index/key-hash.js';
 import { SegmentLayout, offsetOf, segmentOf } from '../../src/store/segments/layout.js';

@@ -1,4 +1,4 @@
-/** Chromium, if there is one here: it is no package of this project. */
+/** Drives Chromium if it is installed. It is not a dependency of this project. */
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
- * Ways to spoil bytes that were well-formed: what disks, wires and wrong programs do, and what formats are weak against (lengths,
- * counts, nesting). Plain data, so that a failing input shrinks to the few changes that matter.
+ * Defines mutations of well-formed bytes: the corruption that disks, networks and faulty programs cause, and attacks on
+ * the weak points of formats (lengths, counts, nesting). Mutations are plain data, so that a failing input shrinks to
+ * the few that matter.
  */
 import fc from 'fast-check';
 import { concatBytes } from '../../src/base/bytes.js';

@@ -1,4 +1,4 @@
-/** Between tests, which like to wait, and a node, which calls back. */
+/** Adapts a node's callback interface to promises that tests can await. */
 import { pendingOf, type PendingRequest } from '../../src/actors/data/pending-request.js';
 import type { Forwarder } from '../../src/actors/data/request-router.js';
 import { asDcacheError, type DcacheError } from '../../src/base/errors.js';

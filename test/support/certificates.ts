@@ -1,4 +1,4 @@
-/** Certificates for tests, made as `dcache tls init` makes them. */
+/** Creates test certificates in the same way as `dcache tls init`. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** One child process of a scene: what it has printed so far, and how it ended. */
+/** Wraps one child process of an integration test, with its output so far and its exit status. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { PATIENCE_MS, until } from './until.js';
 

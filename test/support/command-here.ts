@@ -1,6 +1,6 @@
 /**
- * A command of `dcache` in the process of the test, which takes a tenth of the time that a process of its own does. For what a command says and
- * does; how it gets on with pipes, shells, signals and closed ends needs real ones (child.ts).
+ * Runs a `dcache` command inside the test process, which takes a tenth of the time of a separate process. Use it to
+ * test a command's output and effects. Pipes, shells, signals and closed streams need real processes (child.ts).
  */
 import type { EventEmitter } from 'node:events';
 import { Readable } from 'node:stream';

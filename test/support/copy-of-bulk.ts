@@ -1,4 +1,7 @@
-/** For worlds that hand messages on by reference and later: bytes of bulk messages are borrowed, as for a real link, until they are sent. */
+/**
+ * Copies bulk messages for simulations that deliver messages later and by reference. As on a real link, their bytes are
+ * borrowed only until they are sent.
+ */
 import { ByteReader } from '../../src/base/byte-reader.js';
 import { ByteWriter } from '../../src/base/byte-writer.js';
 import { dataMessageBytes, readDataMessage, writeDataMessage } from '../../src/replication/message-codec.js';

@@ -1,4 +1,4 @@
-/** Data messages of every kind, for property tests of what carries them. */
+/** Generates data messages of every kind, for property tests of their transports. */
 import { PRESSURES } from '../../src/replication/node-memory.js';
 import fc from 'fast-check';
 import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/replication/messages.js';

@@ -1,4 +1,4 @@
-/** Tests that start threads or processes run the build, since Node 20 loads no TypeScript. */
+/** Tests that start threads or processes run the compiled build, because Node 20 cannot load TypeScript. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 
 const root = new URL('../../', import.meta.url);

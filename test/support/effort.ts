@@ -1,6 +1,6 @@
 /**
- * How much the tests try. `npm test` is for every change, so that it is short: a part of the seeds and runs, and one scene of each kind.
- * `npm test -- --all`, and whoever names tests, has all of them.
+ * Sets how thorough the tests are. `npm test` runs on every change and must be short, so it uses a subset of the seeds
+ * and runs, and one integration test of each kind. `npm test -- --all`, or naming specific tests, runs all of them.
  */
 export const TRIES_ALL = process.env.TEST_ALL === '1';
 

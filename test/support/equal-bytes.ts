@@ -1,4 +1,7 @@
-/** Set up before each file of tests: `toEqual` knows equal bytes at a glance, where by itself it makes a key of each index. What differs it judges as ever. */
+/**
+ * Runs before each test file, and gives `toEqual` a fast path for equal byte arrays, which it would otherwise compare
+ * with one key per index. Arrays that differ are compared as usual.
+ */
 import { expect } from 'vitest';
 
 const TOLD = Symbol.for('dcache.equalBytes');

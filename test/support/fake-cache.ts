@@ -1,4 +1,4 @@
-/** The service of a node whose answers a test makes up, for the doors in front of it. */
+/** A fake node service whose replies the test supplies, for testing the listeners in front of it. */
 import { MetricsRecorder } from '../../src/metrics/recorder.js';
 import type { ClusterAdmin } from '../../src/service/cluster-admin.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';

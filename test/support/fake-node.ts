@@ -1,4 +1,4 @@
-/** The client port of a node whose answers a test makes up: the real gRPC server in front of a cache of the test's own. */
+/** A fake node's client port: the real gRPC server in front of a cache whose replies the test supplies. */
 import type { ScrubRun } from '../../src/actors/data/data-plane.js';
 import type { Topology } from '../../src/service/topology.js';
 import { ClientServer } from '../../src/grpc/client-server.js';

@@ -1,4 +1,4 @@
-/** Channels and waits of a node that a test makes up: its setting is in force as soon as it is asked for. */
+/** Provides Pub/Sub and blocking waits for a fake node. A change of its key event setting takes effect immediately. */
 import { PubSub, type PubSubDeps } from '../../src/links/pubsub/pubsub.js';
 import { PLAIN } from '../../src/security/dialer.js';
 import { NULL_LOGGER } from '../../src/base/log.js';

@@ -1,4 +1,4 @@
-/** The Redis port of a node whose cache a test makes up. */
+/** The Redis port of a node, in front of a fake cache. */
 import type { RedisNode } from '../../src/redis/server/redis-client.js';
 import type { SlotOwners } from '../../src/redis/server/slot-owners.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';

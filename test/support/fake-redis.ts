@@ -1,4 +1,4 @@
-/** A Redis that a test makes up: it has keys of any type, and answers as the test says where that matters. */
+/** A fake Redis server. It holds keys of any type, and the test can override its replies. */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { RequestParser } from '../../src/redis/resp/request-parser.js';
 

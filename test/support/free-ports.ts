@@ -1,2 +1,2 @@
-/** The benchmark tool needs them as well. */
+/** Re-exports the free-port helpers, which live in src/ because the benchmark tool needs them too. */
 export { freePorts, isFree } from '../../src/bench/cluster/free-ports.js';

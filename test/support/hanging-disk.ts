@@ -1,4 +1,4 @@
-/** Makes the flushes of real nodes hang, by a library that is loaded before the C library. It needs Linux. */
+/** Makes the flushes of real nodes hang, using a library that is preloaded before the C library. Linux only. */
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Images of groups through bytes in memory, as they go through files. */
+/** Encodes and decodes group images in memory, as a node does with files. */
 import type { GroupImage } from '../../src/replication/group-image.js';
 import { decodeImage, encodeImage, type ImageMemory, type ReadImage } from '../../src/replication/image-codec.js';
 

@@ -1,4 +1,4 @@
-/** I26: once nothing is due, every bucket of a store belongs to a key, and to one. */
+/** Checks I26: once no work is due, every bucket of a store belongs to exactly one key. */
 import { headOver } from '../../src/store/hashes/bucket-records.js';
 import { decodeHashHead } from '../../src/store/hashes/hash-head.js';
 import { RECORD_BUCKET, RECORD_HASH_HEAD, RECORD_LAZY_FREE, RecordView } from '../../src/store/segments/record.js';

@@ -1,4 +1,4 @@
-/** The order of test files: what takes longest begins first, so that all workers end at about the same time. */
+/** Orders test files longest first, so that all workers finish at about the same time. */
 import { relative } from 'node:path';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 

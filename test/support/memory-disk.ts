@@ -1,4 +1,7 @@
-/** The disk of a node in ecc mode in memory: it takes its time, may fail, and a power cut keeps, loses or tears what was under way. */
+/**
+ * An in-memory disk for a node in ecc mode. Operations take time and may fail, and a power loss keeps, loses or tears
+ * the writes in flight.
+ */
 import type { ValueDisk } from '../../src/actors/ecc/disk/value-disk.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { ReadImage } from '../../src/replication/image-codec.js';

@@ -1,4 +1,4 @@
-/** Snapshot files in memory, with the same promises: a name is there only when the file is finished. */
+/** Keeps snapshot files in memory, with the same guarantee as on disk: a name exists only once the file is finished. */
 import {
   indexOfSnapshot,
   snapshotName,

@@ -1,6 +1,6 @@
 /**
- * The log in memory: for tests, for the simulator and for nodes without a disk. A shell with a disk has the same writing
- * methods behind one transaction. Writing is not part of RaftStorage because the core never does it.
+ * An in-memory log for tests, the simulator and nodes without a disk. A shell with a disk has the same write methods
+ * behind one transaction. They are not part of `RaftStorage`, because the core never writes.
  */
 import { assert } from '../../src/base/assert.js';
 import { EMPTY_BYTES } from '../../src/base/bytes.js';

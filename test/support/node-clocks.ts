@@ -1,4 +1,7 @@
-/** Clocks of their own for the nodes of a scene, by a library that is loaded before the C library. Linux only. */
+/**
+ * Gives each node of an integration test its own clock, using a library that is preloaded before the C library. Linux
+ * only.
+ */
 import { execFileSync } from 'node:child_process';
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

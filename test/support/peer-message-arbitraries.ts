@@ -1,4 +1,4 @@
-/** Raft messages of every kind, for property tests of what carries them. */
+/** Generates Raft messages of every kind, for property tests of their transports. */
 import fc from 'fast-check';
 import type { PeerMessage, Proposal } from '../../src/raft/messages.js';
 import type { Entry, EntryType, Snapshot } from '../../src/raft/types.js';

@@ -1,4 +1,7 @@
-/** A buffer pool that recycles even short arrays and overwrites them at once, so that a use after `giveBack` shows. */
+/**
+ * A buffer pool that recycles even short arrays and overwrites them immediately, which exposes any use after
+ * `giveBack`.
+ */
 import { BufferPool, USUAL_BUFFER_LIMITS } from '../../src/base/buffer-pool.js';
 
 export const POISON = 0xdd;

@@ -1,6 +1,6 @@
 /**
- * A cluster of real processes: bin/dcache as people run it, on the build, in a temporary folder and on ports of its own. For
- * the scenes of test/process, the Kv conformance suite, and the benchmarks.
+ * Runs a cluster of real processes: the built bin/dcache as users run it, in a temporary directory and on its own
+ * ports. It serves the integration tests in test/process, the Kv conformance suite and the benchmarks.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

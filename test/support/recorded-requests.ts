@@ -1,4 +1,4 @@
-/** Requests with a history of what was asked and what was seen, through the client library or another client. */
+/** Sends requests through the client library or another client, and records them and their results in a history. */
 import { assertNever } from '../../src/base/assert.js';
 import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';

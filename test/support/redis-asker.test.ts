@@ -1,4 +1,7 @@
-/** What a history may say hangs on it: "not done" only where nothing can have happened, and no write sent twice. */
+/**
+ * The validity of a history depends on this client: it reports "not done" only if nothing can have happened, and sends
+ * no write twice.
+ */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { asDcacheError, type Outcome } from '../../src/base/errors.js';

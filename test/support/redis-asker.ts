@@ -1,6 +1,6 @@
 /**
- * A client of the Redis ports that records what became of each request. Client libraries send a write again when its connection ends, in silence;
- * this one never does, and tells a request that was not sent from one that may be done.
+ * A Redis client that records the outcome of each request. Client libraries silently resend a write when its connection
+ * closes. This client never does, and it distinguishes a request that was not sent from one that may have been applied.
  */
 import { assertNever } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';

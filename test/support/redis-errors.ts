@@ -1,4 +1,7 @@
-/** What became of a request, as the first words of an error reply of the Redis port tell it: docs/operations/troubleshooting.md, "Errors from Redis clients". */
+/**
+ * Derives the outcome of a request from the first words of an error reply of the Redis port; see
+ * docs/operations/troubleshooting.md, "Errors from Redis clients".
+ */
 import { DcacheError } from '../../src/base/errors.js';
 
 /** @param text of the reply, without the dash in front */

@@ -1,4 +1,4 @@
-/** Requests of many askers on one connection. What is sent is sent once. */
+/** Pipelines the requests of many callers on one connection. No request is sent twice. */
 import { DcacheError } from '../../src/base/errors.js';
 import { RedisSocket, request } from './redis-socket.js';
 

@@ -1,4 +1,6 @@
-/** A connection to a Redis port that hides nothing: it sends the bytes that a test names and gives back those that came. */
+/**
+ * A raw connection to a Redis port. It sends exactly the bytes that a test specifies, and returns the bytes received.
+ */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSafely } from 'node:tls';
 import { parseAddress } from '../../src/base/address.js';

@@ -1,4 +1,4 @@
-/** Requests and replies of every kind, for property tests of what carries and decides them. */
+/** Generates requests and replies of every kind, for property tests of the code that transports and executes them. */
 import fc from 'fast-check';
 import { DATABASES } from '../../src/store/databases.js';
 import {

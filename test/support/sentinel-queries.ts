@@ -1,4 +1,4 @@
-/** Asks the Sentinel ports of real processes. */
+/** Queries the Sentinel ports of real processes. */
 import type { ProcessCluster } from './process-cluster.js';
 import { type Decoded, lastReply } from './redis-replies.js';
 import { RedisSocket } from './redis-socket.js';

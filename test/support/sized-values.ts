@@ -1,6 +1,7 @@
 /**
- * Values of any size that a history can hold: it has "~NAME/BYTES", the cluster has so many bytes that follow from it. All other
- * values stand for themselves. A sized value that comes back with any byte changed becomes one that nobody has written.
+ * Lets a history represent values of any size. The history holds "~NAME/BYTES", and the cluster holds that many bytes
+ * derived from it. All other values represent themselves. A sized value that is read back with any byte changed maps to
+ * a value that no client has written.
  */
 
 const SIZED = /^~[^ /]+\/(\d+)$/;

@@ -1,4 +1,4 @@
-/** Topologies for tests, of which most of the fields do not matter to a test. */
+/** Builds topologies for tests, to which most of their fields are irrelevant. */
 import type { Topology } from '../../src/service/topology.js';
 
 export function raftTopology(nodes: readonly string[] = [], leader = ''): Topology {

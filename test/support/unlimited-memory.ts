@@ -1,4 +1,4 @@
-/** The memory of a node without a cap. */
+/** Provides the memory of a node that has no memory limit. */
 import { NodeMemory } from '../../src/replication/node-memory.js';
 import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import { NO_CAP } from '../../src/store/reclaim/memory-cap.js';

@@ -1,4 +1,4 @@
-/** Waiting for a condition on other processes, which no event of this one announces. */
+/** Polls for a condition in other processes, which no event in this process signals. */
 
 /**
  * Between two looks: a tenth of the time that has been waited, within these. To ask five nodes how they are takes 20 ms of processor time,

@@ -1,4 +1,4 @@
-/** A scheduler on virtual time: nothing runs but what the test lets run, in an order that is the same every time. */
+/** A scheduler in virtual time. Tasks run only when the test lets them, in a deterministic order. */
 import type { Scheduler } from '../../src/actors/runtime/scheduler.js';
 
 interface Timer {

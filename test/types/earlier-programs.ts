@@ -1,4 +1,7 @@
-/** Programs as they were written before clients of `jsonCodec` took values of one's own types. Lines that must not compile say why: `refused: REASON`. */
+/**
+ * Application code written before `jsonCodec` clients accepted user-defined value types. Lines that must not compile
+ * give the reason as `refused: REASON`.
+ */
 import { DcacheClient, jsonCodec, type JsonValue, type Key, type Transaction } from 'dcache';
 
 const texts = new DcacheClient();

@@ -1,4 +1,7 @@
-/** A program that has types of its own and keeps them with `jsonCodec`. Lines that must not compile say why: `refused: REASON`. */
+/**
+ * An application that stores its own types with `jsonCodec`. Lines that must not compile give the reason as `refused:
+ * REASON`.
+ */
 import { DcacheClient, jsonCodec, type JsonValue } from 'dcache';
 
 interface User {

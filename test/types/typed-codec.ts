@@ -1,4 +1,7 @@
-/** A program whose client keeps values of its own types only. Lines that must not compile say why: `refused: REASON`. */
+/**
+ * An application whose client stores only values of its own types. Lines that must not compile give the reason as
+ * `refused: REASON`.
+ */
 import { DcacheClient, jsonCodecOf, type Codec, type JsonValue } from 'dcache';
 
 interface User {

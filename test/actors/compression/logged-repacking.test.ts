@@ -1,4 +1,7 @@
-/** What the leader of raft mode logs, so that values are packed with the open dictionary and the others can go. */
+/**
+ * Tests what the Raft mode leader logs so that values are recompressed with the open dictionary and the other
+ * dictionaries can be dropped.
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { LoggedRepacking } from '../../../src/actors/compression/compression.js';
 import { PackedWrites } from '../../../src/actors/compression/packed-writes.js';

@@ -1,4 +1,4 @@
-/** Sentinel discovery on three control actors, in virtual time. */
+/** Tests Sentinel discovery on three control actors, in virtual time. */
 import { expect, test } from 'vitest';
 import { reportOf } from '../../support/directories.js';
 import { EccCluster, type EccNode } from './ecc-cluster.js';

@@ -1,4 +1,7 @@
-/** Control sides of ecc mode on one virtual clock and a network in memory, each with a main thread that applies the map at once. */
+/**
+ * Runs the control sides of ecc mode on one virtual clock and an in-memory network. Each has a main thread that applies
+ * the map immediately.
+ */
 import { ControlActor } from '../../../src/actors/control/control-actor.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { PeerTransport } from '../../../src/actors/control/ports.js';

@@ -1,4 +1,7 @@
-/** Raft on a log in memory and virtual time, wired to a list of nodes as the control actor does it: one voter, so that it leads. */
+/**
+ * Runs Raft on an in-memory log in virtual time, wired to a member list as in the control actor. The node is the only
+ * voter, so it is the leader.
+ */
 import { MemberTable } from '../../../src/actors/control/membership/member-table.js';
 import { RaftStateMachine } from '../../../src/actors/raft-state-machine.js';
 import { Membership } from '../../../src/actors/control/membership/membership.js';

@@ -1,4 +1,7 @@
-/** What an acting primary does while a data holder stays away: three nodes, RS(2,1), with real cores and stores, on virtual time. */
+/**
+ * Tests an acting primary while a data holder stays down. Three nodes with RS(2,1) run real cores and stores in virtual
+ * time.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';

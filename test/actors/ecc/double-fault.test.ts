@@ -1,6 +1,6 @@
 /**
- * Less than a member is lost: a bit flips in the only parity shard of a stripe, while one of its segments is away. Three nodes, RS(2,1), with
- * real cores and stores, on virtual time.
+ * Tests the loss of less than a whole member: a bit flips in the only parity shard of a stripe while one of its
+ * segments is unavailable. Three nodes with RS(2,1) run real cores and stores in virtual time.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';

@@ -1,4 +1,4 @@
-/** Requests for all partitions, with partitions that the test plays. */
+/** Tests requests that span all partitions, using fake partitions. */
 import { describe, expect, test } from 'vitest';
 import { countAll, flushAll, scanAll, type Ask } from '../../../src/actors/ecc/ecc-router.js';
 import { DcacheError } from '../../../src/base/errors.js';

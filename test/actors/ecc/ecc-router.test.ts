@@ -1,4 +1,4 @@
-/** The router of ecc mode on node n1 of three, with services and other nodes that the test plays. */
+/** Tests the ecc mode router on node n1 of three, with fake partition services and peers. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { PendingRequest } from '../../../src/actors/data/pending-request.js';
 import { EccRouter } from '../../../src/actors/ecc/ecc-router.js';

@@ -1,4 +1,7 @@
-/** Nodes under a memory cap, RS(2,1), with real cores and stores, on virtual time: nobody ever holds more than its cap. */
+/**
+ * Tests that no node ever exceeds its memory limit. The nodes use RS(2,1) and run real cores and stores in virtual
+ * time.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';

@@ -1,4 +1,7 @@
-/** Nodes that have been full for a while, RS(2,1), with real cores and stores, on virtual time: which values they have ended. */
+/**
+ * Tests which values nodes have evicted after being full for a while. The nodes use RS(2,1) and run real cores and
+ * stores in virtual time.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { MemoryReclaim } from '../../../src/actors/ecc/memory-reclaim.js';
 import { DcacheError } from '../../../src/base/errors.js';

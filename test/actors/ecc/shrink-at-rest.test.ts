@@ -1,4 +1,7 @@
-/** Cleaning goes along with writes; what is dead when they end is given back all the same. RS(2,1), on virtual time. */
+/**
+ * Cleaning is driven by writes. These tests check that dead bytes are still freed after the writes stop, with RS(2,1)
+ * in virtual time.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
 import { newMap } from '../../cluster/some-maps.js';

@@ -1,6 +1,6 @@
 /**
- * Memory while a data holder stays away: what a stand-in has folded expires and is evicted there as well. Three nodes, RS(2,1), with real
- * cores and stores, on virtual time.
+ * Tests memory use while a data holder stays down: values that an acting primary has folded also expire and are evicted
+ * there. Three nodes with RS(2,1) run real cores and stores in virtual time.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';

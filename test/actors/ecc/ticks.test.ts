@@ -1,4 +1,4 @@
-/** How often a node looks after what waits for time: rarely while there is nothing to do. */
+/** Tests how often a node runs its timed work: rarely while it is idle. */
 import { beforeEach, expect, test } from 'vitest';
 import { Ticks } from '../../../src/actors/ecc/ticks.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';

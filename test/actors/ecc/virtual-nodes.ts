@@ -1,4 +1,4 @@
-/** Data sides of several nodes on one virtual clock, with links and a control side that the test plays. */
+/** Runs the data sides of several nodes on one virtual clock, with fake links and a fake control side. */
 import type { PublishedGrant } from '../../../src/actors/control/ecc/lease-memory.js';
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';

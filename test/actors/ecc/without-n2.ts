@@ -1,4 +1,4 @@
-/** Three nodes of RS(2,1) of which n2 goes away: what the tests of its stand-in have in common. */
+/** The shared fixture for tests of an acting primary: three nodes with RS(2,1), of which n2 goes down. */
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import type { Replica } from '../../../src/actors/ecc/replica.js';

@@ -1,4 +1,4 @@
-/** An entry that takes several turns, at a leader in front of a control side that the test plays. */
+/** Tests an entry that is applied over several event-loop iterations, on a leader with a fake control side. */
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';

@@ -1,4 +1,4 @@
-/** The router with a control side and another node that the test plays. */
+/** Tests the Raft mode router with a fake control side and a fake peer. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { LoggedRepacking } from '../../../src/actors/compression/compression.js';
 import { PackedWrites } from '../../../src/actors/compression/packed-writes.js';

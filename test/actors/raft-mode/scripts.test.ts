@@ -1,4 +1,4 @@
-/** Scripts at the leader of raft mode, in front of a control side that the test plays. */
+/** Tests scripts on the Raft mode leader, with a fake control side. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';

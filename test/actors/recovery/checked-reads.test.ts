@@ -1,4 +1,7 @@
-/** Bits flip in sealed segments of a node, and nobody is answered from them: five nodes, RS(3,2), on virtual time. */
+/**
+ * Tests that no reply is served from a sealed segment in which bits have flipped. Five nodes with RS(3,2) run in
+ * virtual time.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
 import { RecordView } from '../../../src/store/segments/record.js';

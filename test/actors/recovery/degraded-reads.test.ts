@@ -1,4 +1,4 @@
-/** Rebuilding segments at an acting primary, with the other nodes of its group played by the test. RS(2,2). */
+/** Tests segment rebuilds on an acting primary with RS(2,2). The other nodes of its group are fakes. */
 import { RebuildScheduler } from '../../../src/actors/recovery/rebuild-scheduler.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { beforeEach, describe, expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** What is left of a group after a declared loss: data sides of five nodes, RS(3,2), with real cores and stores, on virtual time. */
+/**
+ * Tests what remains of a group after a declared loss. The data sides of five nodes with RS(3,2) run real cores and
+ * stores in virtual time.
+ */
 import { expect, test } from 'vitest';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';

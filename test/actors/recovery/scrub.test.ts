@@ -1,4 +1,7 @@
-/** Bits that flip in what nodes hold, found and mended: five nodes, RS(3,2), with real cores and stores, on virtual time. */
+/**
+ * Tests that bit flips in stored data are detected and repaired. Five nodes with RS(3,2) run real cores and stores in
+ * virtual time.
+ */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ScrubProgress } from '../../../src/actors/data/data-plane.js';

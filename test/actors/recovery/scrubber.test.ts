@@ -1,4 +1,4 @@
-/** What a pass makes of stripes that cannot be checked at once. */
+/** Tests how a scrub pass handles stripes that cannot be checked immediately. */
 import { beforeEach, expect, test } from 'vitest';
 import { Scrubber } from '../../../src/actors/recovery/scrubber.js';
 import type { Finding } from '../../../src/actors/recovery/stripe-check.js';

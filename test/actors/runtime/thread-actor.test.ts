@@ -1,4 +1,4 @@
-/** What an actor in a thread of its own promises to whoever has a ref. */
+/** Tests the guarantees that an actor in its own thread gives to the holder of a ref. */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

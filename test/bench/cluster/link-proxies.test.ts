@@ -1,4 +1,4 @@
-/** A link between two nodes, both of them sockets of this process: the one that connects is n1, the one that listens n2. */
+/** Tests a link between two nodes, both of which are sockets in this process. n1 connects and n2 listens. */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** By how much longer a value takes that is packed, to be written and to be read, in the thread that answers clients. Processor time, so that others on the machine count little. */
+/**
+ * Measures how much longer a compressed value takes to write and to read in the thread that serves clients. It uses CPU
+ * time, so that other load on the machine has little effect.
+ */
 import { trainDictionary } from '../../../src/compression/dictionary-trainer.js';
 import { ValuePacker } from '../../../src/compression/value-packer.js';
 import { LIMITS } from '../../../src/base/limits.js';

@@ -1,4 +1,7 @@
-/** Values as caches have them: much text that all have, and as much that only one has. Made up, the same every time. */
+/**
+ * Generates deterministic synthetic values that resemble cache contents: much text that all values share, and as much
+ * that is unique to each.
+ */
 import { createHash } from 'node:crypto';
 import { Prng } from '../../../src/base/prng.js';
 

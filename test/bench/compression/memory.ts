@@ -1,4 +1,7 @@
-/** By how much a cluster that compresses grows for some values, and Redis for the same: the difference between two fillings, so that what is there anyway does not count. */
+/**
+ * Measures how much a cluster with compression grows for a set of values, and how much Redis grows for the same. It
+ * takes the difference between two fill levels, which excludes fixed overhead.
+ */
 import { Redis } from 'ioredis';
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';

@@ -1,4 +1,4 @@
-/** The entries that clusters are filled with. */
+/** Generates the entries that the benchmarks load into clusters. */
 import { inBatches } from '../../../src/bench/run/requests.js';
 import { plainKeyOf, Values, type EntrySize } from '../../../src/bench/workload/entries.js';
 import type { DcacheClient } from '../../../src/index.js';

@@ -1,7 +1,7 @@
 /**
- * How late timers fire on the main threads of nodes under all the sets that they can take: what the nodes measure themselves
- * (`dcache_event_loop_delay_seconds`). Three nodes, clients and whatever else runs share the machine, so a thread that is ready to run
- * often has to wait for a processor. How long it does is told by the system (proc(5), schedstat) and stands beside it.
+ * Measures how late timers fire on the nodes' main threads under the maximum set load, as the nodes report it
+ * (`dcache_event_loop_delay_seconds`). Three nodes, the clients and any other processes share the machine, so a
+ * runnable thread often waits for a CPU. The kernel reports that wait (proc(5), schedstat), and it is shown alongside.
  */
 import { readFileSync } from 'node:fs';
 import { closedLoop } from '../../../src/bench/measure/load.js';

@@ -1,4 +1,4 @@
-/** What it costs that a cluster has several groups a node, which lets it grow: memory beside that of one with a single group a node. */
+/** Measures the memory cost of several groups per node, which let a cluster grow, compared with one group per node. */
 import { heldBy, type Held } from './memory.js';
 import type { EntrySize } from './entries.js';
 import { eccShape, type Code } from './shapes.js';

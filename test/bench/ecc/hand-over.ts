@@ -1,6 +1,6 @@
 /**
- * The longest time without an answer, as clients see it, when a node is stopped with SIGTERM under load, when it is taken back, and
- * when the whole cluster is restarted node by node; in both modes. Any request that fails is told: there should be none.
+ * Measures the longest stall that clients see under load when a node is stopped with SIGTERM, when it rejoins, and
+ * during a rolling restart, in both modes. Every failed request is reported; there should be none.
  */
 import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';

@@ -1,6 +1,7 @@
 /**
- * Bytes that a whole cluster holds for an entry, by its own exact accounting, beside raft mode with as many nodes and beside
- * the floor of the code, n/k × (key + value): a code of these parameters can do no better without compression.
+ * Measures the bytes per entry of a whole cluster, using its own exact accounting. It compares them with Raft mode on
+ * the same number of nodes, and with the lower bound n/k × (key + value), which no code with these parameters can beat
+ * without compression.
  */
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
 import { ProcessCluster, type ClusterShape, type NodeFlags } from '../../support/process-cluster.js';

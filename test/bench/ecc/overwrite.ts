@@ -1,7 +1,8 @@
 /**
- * Endless random overwrite: what share of the written bytes is live, what cleaning writes once more, and what goes over the links
- * between nodes, for each byte that clients write. A write costs its record at m backups; the rest is what cleaning sends: moved records,
- * and the bytes of released segments, which the parity holders take out of their shards.
+ * Measures continuous random overwrites: the live fraction of the written bytes, the bytes that cleaning rewrites, and
+ * the traffic between nodes, per byte that clients write. A write sends its record to m replicas. The remaining traffic
+ * comes from cleaning: moved records, and the bytes of released segments, which the parity holders unfold from their
+ * shards.
  */
 import { Prng } from '../../../src/base/prng.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';

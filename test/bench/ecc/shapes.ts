@@ -1,4 +1,4 @@
-/** The clusters that are compared: a code, and raft mode on as many nodes. */
+/** Defines the clusters to compare: an erasure code, and Raft mode on the same number of nodes. */
 import type { ClusterShape } from '../../support/process-cluster.js';
 
 export interface Code {

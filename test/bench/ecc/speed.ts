@@ -1,4 +1,4 @@
-/** Requests a second, their latencies, and the processor time that all nodes spend on them; ecc and raft mode take turns. */
+/** Measures ops/s, latency and the total CPU time of all nodes, alternating between ecc mode and Raft mode. */
 import { bufferCodec, DcacheClient } from '../../../src/index.js';
 import { ProcessCluster, type ClusterShape } from '../../support/process-cluster.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';

@@ -1,7 +1,7 @@
 /**
- * The longest time without an answer when a node is killed with -9 under load, as a client sees it: one lane of sets and one of
- * gets, one after the other, on two keys of the measured partition, while others keep the cluster busy. The get is of a key that nobody writes:
- * one that looks at an uncommitted write has to wait for it.
+ * Measures the longest stall that a client sees when a node is killed with -9 under load. One lane of sequential sets
+ * and one of sequential gets use two keys of the measured partition, while other clients keep the cluster busy. The
+ * gets read a key that is never written, because a read that sees an uncommitted write has to wait for it.
  */
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import { isFullyRedundant } from '../../../src/cluster/redundancy.js';

@@ -1,4 +1,4 @@
-/** The results for people, with the targets of the design beside them. */
+/** Formats the results as tables, next to the design targets. */
 import { plainTable } from '../../../src/cli/tables/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
 import type { ScenarioResult } from '../../../src/bench/measure/rounds.js';

@@ -1,4 +1,4 @@
-/** Clients of the Redis port that go on writing and reading at random whatever a cache is used for. */
+/** Runs Redis clients that continuously write and read a random mix of typical cache data. */
 import { Redis } from 'ioredis';
 import { Prng } from '../../../src/base/prng.js';
 

@@ -1,4 +1,4 @@
-/** What a node holds, by its metrics, and what its process takes. */
+/** Samples the data that a node holds, according to its metrics, and the memory of its process. */
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 
 export interface NodeSample {

@@ -1,4 +1,7 @@
-/** How much a cluster takes under a cap a node until it refuses a write, and how much more once it has grown. */
+/**
+ * Measures how much data a cluster with a per-node memory limit accepts before it refuses a write, and how much more it
+ * accepts after growing.
+ */
 import { asDcacheError } from '../../../src/base/errors.js';
 import { plainKeyOf, Values, type EntrySize } from '../../../src/bench/workload/entries.js';
 import { bufferCodec, DcacheClient } from '../../../src/index.js';

@@ -1,4 +1,4 @@
-/** Adds nodes to a running cluster, as `dcache cluster add` does, and watches places move until they rest. */
+/** Adds nodes to a running cluster, as `dcache cluster add` does, and follows the rebalancing until it finishes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { addNode, fetchMap } from '../../../src/grpc/cluster-client.js';
 import type { MapReport } from '../../../src/cluster/map/map-report.js';

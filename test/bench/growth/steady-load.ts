@@ -1,4 +1,7 @@
-/** Requests at a fixed rate from a client that knows nothing of what happens to the cluster; figures by the phase in which each was due. */
+/**
+ * Sends requests at a fixed rate from a client that is unaware of cluster changes. Each request is counted in the phase
+ * in which it was due.
+ */
 import { asDcacheError } from '../../../src/base/errors.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
 import { closedLoop, openLoop, type SendOne } from '../../../src/bench/measure/load.js';

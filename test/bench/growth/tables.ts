@@ -1,4 +1,4 @@
-/** What a cluster that grows is like, for people. */
+/** Formats the results of the growth benchmark as tables. */
 import { plainTable } from '../../../src/cli/tables/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';

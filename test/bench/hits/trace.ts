@@ -1,4 +1,7 @@
-/** The keys that every system is asked for. A key's number is its rank of popularity, and the sequences depend only on their arguments. */
+/**
+ * Generates the key sequences that every system receives. A key's number is its popularity rank, and the sequences
+ * depend only on their arguments.
+ */
 import { Prng } from '../../../src/base/prng.js';
 import { unitInterval, ZipfianRanks } from '../../../src/bench/workload/key-chooser.js';
 

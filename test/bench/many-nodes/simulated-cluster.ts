@@ -1,6 +1,7 @@
 /**
- * A cluster of any size as its Raft leader sees it, on virtual time: real observer, planner and map; nodes that do nothing but heartbeat, declare
- * learners complete after a while, and let go when asked. Processor time of the leader's work is measured.
+ * Simulates a cluster of any size as its Raft leader sees it, in virtual time. The observer, planner and map are real.
+ * The nodes only send heartbeats, declare learners complete after a delay, and release groups on request. The CPU time
+ * of the leader's work is measured.
  */
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import { applyMapCommand, positionsToDeclare } from '../../../src/cluster/map/apply-map-command.js';

@@ -1,6 +1,7 @@
 /**
- * What Node itself takes for the requests of `npm run bench -- path`: three processes that pass on the messages of each request and do nothing else. They
- * keep no values and check nothing, so a cache on Node can only take more. Memory is used again where Node allows it, as dcache does.
+ * Measures what Node itself costs for the requests of `npm run bench -- path`, with three processes that only relay the
+ * messages of each request. They store no values and validate nothing, so any cache on Node costs more. Like dcache,
+ * they reuse buffers where Node allows it.
  */
 import { fork } from 'node:child_process';
 import { connect, createServer, type OnReadOpts, type Socket } from 'node:net';

@@ -1,4 +1,4 @@
-/** What the nodes of a cluster take of a machine: processor time while nobody asks for anything, and memory beside the data. Linux only. */
+/** Measures the footprint of a cluster's nodes: idle CPU time, and memory in addition to the data. Linux only. */
 import { readFileSync } from 'node:fs';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
 import { median } from '../../../src/bench/measure/statistics.js';

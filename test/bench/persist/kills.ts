@@ -1,4 +1,7 @@
-/** Five nodes of RS(3,2) are killed at the same moment while 32 writers work, and started again: what is missing of what was acknowledged. */
+/**
+ * Kills five nodes with RS(3,2) simultaneously under 32 writers, restarts them, and reports the acknowledged writes
+ * that were lost.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setPersist } from '../../../src/grpc/cluster-client.js';
 import { inBatches } from '../../../src/bench/run/requests.js';

@@ -1,4 +1,7 @@
-/** What recovery is measured against, on the same machine in the same run: the codec and a data link, each alone on one thread. */
+/**
+ * Measures the baselines for recovery, on the same machine in the same run: the codec and a data link, each alone on
+ * one thread.
+ */
 import { chooseKernel } from '../../../src/threads/codec-pool/xor-kernels.js';
 import { openDataLinks } from '../../../src/links/data/data-links.js';
 import { isIncarnation, isNodeId } from '../../../src/base/ids.js';

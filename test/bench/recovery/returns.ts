@@ -1,4 +1,6 @@
-/** A node leaves and comes back, under load or not, and what that takes: told by the cluster's own reports and counters. */
+/**
+ * Measures the cost of a node leaving and rejoining, with or without load, from the cluster's own reports and counters.
+ */
 import type { ClusterReport } from '../../../src/reports/cluster-report.js';
 import { isFullyRedundant } from '../../../src/cluster/redundancy.js';
 import { asDcacheError } from '../../../src/base/errors.js';

@@ -1,6 +1,6 @@
 /**
- * The process that puts load on all systems alike, apart from the benchmark so that its processor time is its own. It is the benchmark's
- * own program, started again with GENERATOR as its only argument.
+ * The load generator for all systems. It runs in a separate process, so that its CPU time is accounted separately. That
+ * process is the benchmark's own program, started with `GENERATOR` as its only argument.
  */
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';

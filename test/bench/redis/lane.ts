@@ -1,4 +1,6 @@
-/** One connection under load: it sends a batch of requests, waits for all of the replies, checks them, and sends the next batch. */
+/**
+ * Drives one connection: it sends a batch of requests, waits for all replies, checks them, and sends the next batch.
+ */
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Latencies } from '../../../src/bench/measure/latencies.js';

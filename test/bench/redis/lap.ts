@@ -1,4 +1,4 @@
-/** One lap of load on one system: so many connections, spread over its doors, for so long. */
+/** Runs one lap of load on one system: a given number of connections, spread over its endpoints, for a given time. */
 import { Prng } from '../../../src/base/prng.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';

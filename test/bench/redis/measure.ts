@@ -1,4 +1,7 @@
-/** Fills the systems, warms them up, and lets them take turns within each round, so that a slow moment of the machine hits all. */
+/**
+ * Fills and warms up the systems, and alternates between them within each round, so that a slowdown of the machine
+ * affects all of them.
+ */
 import type { Generator } from './generator.js';
 import type { Lap, LapResult } from './lap.js';
 import type { Operation } from './request-batch.js';

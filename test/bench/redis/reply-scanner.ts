@@ -1,6 +1,7 @@
 /**
- * Replies of the Redis protocol (RESP2), told apart by scanning their bytes: nothing is copied and no object made for a reply, so that
- * the generator costs little beside what it measures. Knows what GET, SET and WAIT answer, no arrays. A chunk may end anywhere.
+ * Delimits RESP2 replies by scanning their bytes. It copies nothing and allocates no object per reply, so that the
+ * generator costs little compared with the system under test. It supports the replies of GET, SET and WAIT, but no
+ * arrays. A chunk may end at any byte.
  */
 
 /** First bytes of replies. */

@@ -1,4 +1,7 @@
-/** The bytes of the requests that a connection sends at once. They are made once; only the digits of keys change from batch to batch. */
+/**
+ * Holds the encoded requests that a connection sends as one batch. They are encoded once; only the digits of the keys
+ * change between batches.
+ */
 import { KEY_BYTES, KEY_PREFIX, keyOf, Values } from '../../../src/bench/workload/entries.js';
 
 export type Operation = 'set' | 'get';

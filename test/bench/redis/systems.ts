@@ -1,4 +1,4 @@
-/** The systems that are compared: started on free loopback ports, ended and removed at the end. */
+/** Starts the systems to compare on free loopback ports, and stops and removes them afterwards. */
 import { readFileSync, rmSync } from 'node:fs';
 import { Redis } from 'ioredis';
 import { redisVersion, startRedisServers, type TlsFiles } from '../../../src/bench/rivals/redis.js';

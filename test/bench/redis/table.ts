@@ -1,4 +1,4 @@
-/** The results as a table in Markdown, which reads well in a terminal too, and what has to be said about them. */
+/** Formats the results as a Markdown table that also reads well in a terminal, with remarks on them. */
 import { MIN_ROUNDS, median, ratioOf, spreadOf } from '../../../src/bench/measure/statistics.js';
 import { presentRatio } from '../../../src/bench/report/ratios.js';
 import type { LapResult } from './lap.js';

@@ -1,4 +1,4 @@
-/** Reports as the commands write them, small. */
+/** Small sample reports in the format that the commands write. */
 import type { CompareReport } from '../../../src/bench/report/compare-report.js';
 import type { LatencySummary, Machine, RunReport, WorkloadDescription } from '../../../src/bench/report/run-report.js';
 

@@ -1,4 +1,7 @@
-/** The page in a real browser: on wide windows and phones, light and dark, the plots are there in their colours. */
+/**
+ * Tests in a real browser that the page shows its plots in the right colours, on wide windows and phones, in light and
+ * dark mode.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Compares contenders on a noisy machine: short rounds of each in turn, so that a slow moment hits all of them, and the
- * median of the rounds. Ratios of medians of one run mean something; absolute numbers do on a quiet machine only.
+ * Compares contenders on a noisy machine. It interleaves short rounds of each, so that a slowdown affects all of them,
+ * and takes the median of the rounds. Ratios of medians within one run are meaningful; absolute numbers are meaningful
+ * only on a quiet machine.
  */
 import { median } from '../../../src/bench/measure/statistics.js';
 

@@ -1,4 +1,4 @@
-/** One request after the other, whatever becomes of them, and the longest time without an answer. */
+/** Sends requests sequentially, regardless of their outcome, and records the longest time without a reply. */
 import { asDcacheError } from '../../../src/base/errors.js';
 
 /** A lane that was refused at once does not ask again in the same breath. */

@@ -1,4 +1,6 @@
-/** How late timers fire on the main threads of nodes, as they measure it themselves (`dcache_event_loop_delay_seconds`). */
+/**
+ * Reads how late timers fire on the nodes' main threads, as the nodes measure it (`dcache_event_loop_delay_seconds`).
+ */
 import type { ProcessCluster } from '../../support/process-cluster.js';
 
 /** Samples by upper bound of their bucket, in seconds, cumulative as Prometheus has them. */

@@ -1,4 +1,7 @@
-/** Fills a cluster to its memory cap, and takes some out when it is full: refusals are an answer, a lost value is not. */
+/**
+ * Fills a cluster to its memory limit, and deletes some values when it is full. A refused write is acceptable; a lost
+ * value is not.
+ */
 import { asDcacheError } from '../../../src/base/errors.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { DcacheClient } from '../../../src/client/client.js';

@@ -1,4 +1,4 @@
-/** Keys with a time to live: there before it is over, gone after it. */
+/** Checks that keys with a TTL exist before they expire and are gone afterwards. */
 import { asDcacheError } from '../../../src/base/errors.js';
 import type { DcacheClient } from '../../../src/client/client.js';
 import type { Prng } from '../../../src/base/prng.js';

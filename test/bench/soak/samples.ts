@@ -1,4 +1,4 @@
-/** What every node of a soak takes from the machine, over time. */
+/** Samples the resource use of each node during a soak test. */
 import { readdirSync } from 'node:fs';
 import { residentBytesOf } from '../../../src/bench/measure/proc.js';
 

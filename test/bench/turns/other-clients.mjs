@@ -1,4 +1,7 @@
-/** A thread with the clients that ask meanwhile, so that they do not wait for the program whose work is measured. Told to begin and to end by messages. */
+/**
+ * Runs the concurrent clients in their own thread, so that they do not wait for the client whose work is measured.
+ * Messages start and stop it.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Redis } from 'ioredis';
 

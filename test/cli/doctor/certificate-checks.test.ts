@@ -1,4 +1,4 @@
-/** What the doctor says of certificates. */
+/** Tests the certificate checks of `dcache doctor`. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server } from 'node:net';

@@ -1,4 +1,4 @@
-/** What a command shows of whoever types it, and what it says where that cannot be used. */
+/** Tests which credentials a command presents, and the errors that it reports for unusable ones. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** The commands that `cluster start` suggests. test/docs/code-blocks.test.ts runs them against a real cluster. */
+/** Tests the commands that `cluster start` suggests. test/docs/code-blocks.test.ts runs them against a real cluster. */
 import { expect, test } from 'vitest';
 import { nextSteps, type StartedNode } from '../../../src/cli/hints/next-steps.js';
 import { defaultNode } from '../../../src/cluster/default-layout.js';

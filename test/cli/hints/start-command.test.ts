@@ -1,4 +1,4 @@
-/** Commands that people are told to type have to work as they stand. */
+/** Tests that the commands suggested to the operator work exactly as printed. */
 import { expect, test } from 'vitest';
 import { joinCommand, startCommand as startCommandOf } from '../../../src/cli/hints/start-command.js';
 import { newMap } from '../../cluster/some-maps.js';

@@ -1,4 +1,4 @@
-/** What a node tells the person who has started it. */
+/** Tests the messages that a node prints for the operator who started it. */
 import { expect, test } from 'vitest';
 import type { EccReport } from '../../../src/actors/data/data-plane.js';
 import type { NodeId } from '../../../src/base/ids.js';

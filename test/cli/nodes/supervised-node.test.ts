@@ -1,4 +1,4 @@
-/** What the nodes of `cluster start` take over from whoever has started it. */
+/** Tests what the nodes of `cluster start` inherit from the parent process. */
 import { expect, test } from 'vitest';
 import { sharedEnvironment } from '../../../src/cli/nodes/supervised-node.js';
 

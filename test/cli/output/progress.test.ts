@@ -1,4 +1,4 @@
-/** Progress bars on a terminal that is still to be used when a signal has ended the command. */
+/** Tests that progress bars leave the terminal usable when a signal terminates the command. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { startBars } from '../../../src/cli/output/progress-bars.js';
 import { progressLine, startProgress } from '../../../src/cli/output/progress.js';

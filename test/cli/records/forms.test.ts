@@ -1,4 +1,7 @@
-/** Files as people have them, and as other programs write them: each is read as it is meant, or called by its name with the way out. */
+/**
+ * Tests files as users and other programs write them. Each is either read as intended, or rejected with an error that
+ * names its format and the remedy.
+ */
 import { expect, test } from 'vitest';
 import { read, shownRecord } from './read.js';
 

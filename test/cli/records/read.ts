@@ -1,4 +1,4 @@
-/** Files of records as `kv load` reads them. */
+/** Reads record files as `kv load` does. */
 import { Readable } from 'node:stream';
 import type { RecordFormat } from '../../../src/cli/records/fields.js';
 import { openRecords, readRecords } from '../../../src/cli/records/read-records.js';

@@ -1,4 +1,4 @@
-/** What is read of servers that have more than dcache can hold, or do not go on as they should. */
+/** Tests reading from Redis servers that hold data which dcache cannot store, or that fail midway. */
 import { afterEach, expect, test } from 'vitest';
 import { presentCollection } from '../../../src/cli/records/collections.js';
 import type { KvRecord } from '../../../src/cli/records/record.js';

@@ -1,4 +1,7 @@
-/** A near cache and the table of a primary, message by message on virtual time (docs/internals/replication.md, I30). */
+/**
+ * Tests a near cache against a primary's table of cached keys, message by message in virtual time
+ * (docs/internals/replication.md, I30).
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NearHolds, type NearRules } from '../../../src/actors/ecc/partition/near-holds.js';
 import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from '../../../src/links/near/near-codec.js';

@@ -1,4 +1,4 @@
-/** Clients with a near cache: tests for a cluster that stands already. */
+/** Defines tests of clients with a near cache, to run against an existing cluster. */
 import { afterEach, expect, test } from 'vitest';
 import { bufferCodec, DcacheClient, type DcacheClientOptions } from '../../../src/index.js';
 import type { Mode } from '../../../src/base/ids.js';

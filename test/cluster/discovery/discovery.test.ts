@@ -1,4 +1,7 @@
-/** Three instances of the protocol on a network that delivers immediately. The simulator adds loss, reordering and the real Raft. */
+/**
+ * Tests three instances of the protocol on a network that delivers immediately. The simulator adds loss, reordering and
+ * the real Raft.
+ */
 import { describe, expect, test } from 'vitest';
 import type { NodeId, RaftId } from '../../../src/base/ids.js';
 import type { DiscoveryMessage, NodeReport } from '../../../src/cluster/discovery/directory.js';

@@ -1,4 +1,6 @@
-/** Volume snapshots of different moments. Group 0 of RS(2,1) has its data on n1 and n2, and its parity on n3. */
+/**
+ * Tests volume snapshots taken at different times. Group 0 of RS(2,1) has its data on n1 and n2, and its parity on n3.
+ */
 import { expect, test } from 'vitest';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import type { SavedLog } from '../../../src/cluster/leases/heartbeat.js';

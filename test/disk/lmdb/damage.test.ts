@@ -1,4 +1,4 @@
-/** Folders that must be refused with a reason, and never replaced by an empty log. */
+/** Tests data directories that must be refused with a reason, and never replaced by an empty log. */
 import { execFile } from 'node:child_process';
 import {
   existsSync,

@@ -1,4 +1,7 @@
-/** Who has a data folder: claims of the living, the dead and the slow. Claims of several processes at once: processes.test.ts. */
+/**
+ * Tests the lock on a data directory, with claims by live, dead and slow processes. processes.test.ts covers concurrent
+ * claims by several processes.
+ */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
-/** What a folder is worth whose process, or machine, died between any two writes: the journal beside the database as it was then. */
+/**
+ * Tests recovery of a data directory after a process or machine crash between any two writes, from the journal and the
+ * database as they were at that point.
+ */
 import { copyFileSync, cpSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

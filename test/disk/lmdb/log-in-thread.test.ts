@@ -1,4 +1,7 @@
-/** The log in an actor's thread: handed back by a clean stop, and taken over after a crash, by the same process. */
+/**
+ * Tests the log in an actor's thread. A clean stop releases it, and the same process can reopen it after the actor
+ * crashes.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** The log among real processes: killed in the middle of appends, opened twice, out of disk. */
+/** Tests the log with real processes that are killed during appends, open it twice, or run out of disk space. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** Random histories on the lmdb log and on the plain one in memory: every read agrees, reopenings included. */
+/** Runs random histories on the lmdb log and on the in-memory model. Every read must agree, also after reopening. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** What control threads tell each other and what the Raft log and snapshots carry of the cluster. */
+/** Fuzz targets for the messages between control threads, and for the cluster state in the Raft log and snapshots. */
 import fc from 'fast-check';
 import { decodeControlMessage, encodeControlMessage } from '../../../src/actors/control/control-message.js';
 import { decodeDescription, encodeDescription } from '../../../src/actors/control/snapshots/snapshot-description.js';

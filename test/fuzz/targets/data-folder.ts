@@ -1,6 +1,6 @@
 /**
- * The data folder of a node whose process died: the journal holds what has not reached lmdb. Whatever becomes of the journal's bytes,
- * the folder is refused, or opens with a beginning of the log that was written.
+ * Fuzzes the data directory of a crashed node, whose journal holds the writes that have not reached lmdb. However the
+ * journal is corrupted, the directory must either be refused or open with a prefix of the written log.
  */
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

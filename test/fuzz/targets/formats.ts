@@ -1,4 +1,4 @@
-/** Helpers for targets: a binary format with its two directions, and a parser of text. */
+/** Helpers that build fuzz targets from a binary format's encoder and decoder, or from a text parser. */
 import assert from 'node:assert/strict';
 import type fc from 'fast-check';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';

@@ -1,4 +1,4 @@
-/** What comes over data links, cut into pieces anywhere, and what the journal in front of lmdb holds. */
+/** Fuzz targets for data link frames, split at arbitrary offsets, and for the journal in front of lmdb. */
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';

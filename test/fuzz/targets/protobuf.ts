@@ -1,4 +1,7 @@
-/** Every message of the gRPC services, and what stands behind them: requests, replies, speakers, answers to joins. */
+/**
+ * Fuzz targets for every message of the gRPC services and the values decoded from them: requests, replies, node
+ * identities and join responses.
+ */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { ClusterDefinition } from '../../../src/grpc/generated/dcache/v1/cluster.js';

@@ -1,4 +1,6 @@
-/** What clients of the Redis port send: requests cut into pieces anywhere, words with quotes, patterns, numbers. */
+/**
+ * Fuzz targets for the input of Redis clients: requests split at arbitrary offsets, quoted words, patterns and numbers.
+ */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { formatDecimal, parseDecimal } from '../../../src/store/number-values.js';

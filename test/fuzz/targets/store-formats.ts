@@ -1,4 +1,7 @@
-/** What the data side reads: entries of both modes' logs, snapshots, cursors, and the records of the data folder. */
+/**
+ * Fuzz targets for the formats that the data side reads: log entries of both modes, snapshots, cursors, and the records
+ * of the data directory.
+ */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import * as records from '../../../src/disk/lmdb/records.js';

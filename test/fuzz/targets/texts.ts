@@ -1,4 +1,7 @@
-/** What people type or write into files: configuration, values of flags, records to load, reports of benchmarks. */
+/**
+ * Fuzz targets for text that users type or write into files: configuration, flag values, records to load and benchmark
+ * reports.
+ */
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-/** Connections between nodes on real ports: greetings, streams, refusals, and what happens when they break. */
+/** Tests connections between nodes on real ports: handshakes, streams, refusals and broken connections. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, onTestFinished, expect, test } from 'vitest';

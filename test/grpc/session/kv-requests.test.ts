@@ -1,4 +1,4 @@
-/** Requests and replies on their way through the generated messages and back. */
+/** Tests that requests and replies round-trip through the generated messages. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KvReply, KvRequest } from '../../../src/grpc/generated/dcache/v1/kv.js';

@@ -1,4 +1,4 @@
-/** What a client does with a connection on which nothing was heard for long. */
+/** Tests how a client treats a connection that has been silent for a long time. */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';

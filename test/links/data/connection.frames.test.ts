@@ -1,4 +1,4 @@
-/** Frames put together from pieces that a socket cut anywhere. */
+/** Tests the reassembly of frames that a socket has split at arbitrary offsets. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FRAME_HEADER_BYTES, LinkFault, sealFrame } from '../../../src/links/data/frame.js';

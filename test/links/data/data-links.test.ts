@@ -1,4 +1,7 @@
-/** Data links over real sockets: what arrives, in which order and frames, and what the handler is told. */
+/**
+ * Tests data links over real sockets: what is delivered, in which order and frames, and which events the handler
+ * receives.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { DataMessage } from '../../../src/replication/messages.js';

@@ -1,4 +1,4 @@
-/** What is done about bytes that are wrong, peers that fall silent and peers that do not read. */
+/** Tests the handling of corrupt bytes, silent peers and peers that do not read. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { emptyFrame } from '../../../src/links/data/frame.js';
 import { handshakeFrame } from '../../../src/links/data/handshake.js';

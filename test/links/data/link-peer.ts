@@ -1,4 +1,4 @@
-/** A node that has nothing but data links, and one that a test plays by hand, frame by frame. */
+/** Provides a node that has only data links, and a fake node that a test drives frame by frame. */
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { DataLinkHandler, DataPeer } from '../../../src/actors/ecc/ports.js';
 import { openDataLinks, type SocketDataLinks } from '../../../src/links/data/data-links.js';

@@ -1,4 +1,4 @@
-/** Who is not linked with whom, and what either end is told of it. */
+/** Tests which nodes refuse to link, and what each end reports. */
 import { afterEach, expect, test } from 'vitest';
 import { sealFrame } from '../../../src/links/data/frame.js';
 import { handshakeFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../src/links/data/handshake.js';

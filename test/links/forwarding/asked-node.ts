@@ -1,4 +1,7 @@
-/** A node that others forward to: its client port and its data port, before a cache that keeps requests until the test answers them. */
+/**
+ * A forwarding target for tests: a node's client port and data port, in front of a fake cache that holds requests until
+ * the test replies.
+ */
 import type { DataLinkHandler } from '../../../src/actors/ecc/ports.js';
 import { eventLoopScheduler } from '../../../src/actors/runtime/scheduler.js';
 import { openDataLinks, type SocketDataLinks } from '../../../src/links/data/data-links.js';

@@ -1,4 +1,4 @@
-/** Who may ask on a link to the client port, and what. */
+/** Tests authentication and authorization on links to the client port. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { RpcClient, LinkEnd } from '../../../src/links/forwarding/rpc-client.js';

@@ -1,4 +1,4 @@
-/** Both ends of a forwarding link on a real connection, before a made-up cache. */
+/** Tests both ends of a forwarding link on a real connection, in front of a fake cache. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';

@@ -1,4 +1,4 @@
-/** What nodes write to each other on a forwarding link is read as what it was. */
+/** Tests that the frames of a forwarding link round-trip. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FRAME_HEADER_BYTES, LinkFault } from '../../../src/links/data/frame.js';

@@ -1,4 +1,4 @@
-/** What travels on a forwarding link, for property tests. */
+/** Generates the requests and replies of a forwarding link for property tests. */
 import fc from 'fast-check';
 import type { Answer } from '../../../src/links/forwarding/answer-codec.js';
 import type { AskedRequest } from '../../../src/links/forwarding/kv-frames.js';

@@ -1,4 +1,4 @@
-/** Nodes that tell one another what is published, over their real client ports. */
+/** Tests Pub/Sub between nodes over their real client ports. */
 import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';

@@ -1,4 +1,7 @@
-/** What the programs of the soak keep their jobs in: dcache in raft mode, or Redis with a replica and Sentinel. Both behind one address. */
+/**
+ * Starts the job store of the soak test, which is either dcache in Raft mode or Redis with a replica and Sentinel. Each
+ * is reachable at a single address.
+ */
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';

@@ -1,9 +1,10 @@
 /**
- * `npm run nemesis -- --programs`: a job queue adds and works jobs while the server that leads is killed again and again, and once all are.
- * No worker is started twice.
+ * `npm run nemesis -- --programs` has a job queue add and process jobs while the leading server is killed repeatedly,
+ * and all servers once. No worker is restarted.
  *
- * A program is called as `ROLE PORT FILE JOBS PER-SECOND`, and appends numbers of jobs to FILE: `add` those that were acknowledged, `work`
- * those that it has done, `left` those that the servers still have. `check` ends well if its library is installed.
+ * A program is invoked as `ROLE PORT FILE JOBS PER-SECOND` and appends job numbers to FILE: `add` the acknowledged
+ * jobs, `work` the completed ones, and `left` those still on the servers. `check` succeeds if the program's library is
+ * installed.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** What has become of the jobs of a soak. Pure. */
+/** Tallies the outcomes of the jobs of a soak test. This module is pure. */
 import type { Verdict } from '../verdict.js';
 
 /** Jobs by their numbers. */

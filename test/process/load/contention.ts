@@ -1,4 +1,6 @@
-/** Clients that fight for a few keys with every kind of request, and the check that what they saw has one order. */
+/**
+ * Runs clients that contend for a few keys with every kind of request, and checks that their history is linearizable.
+ */
 import assert from 'node:assert/strict';
 import { Prng } from '../../../src/base/prng.js';
 import type { DcacheClient } from '../../../src/client/client.js';

@@ -1,8 +1,8 @@
 /**
- * What writers were told and what readers may therefore see. Every key has one writer, whose values are numbered upwards, so
- * that linearizability is two inequalities a read: not older than what was acknowledged, or read by anybody, before it began; not newer
- * than what had been sent when it ended. Once an outcome is unknown the key is left alone, so that a late effect cannot hide
- * the loss of a later write.
+ * Tracks the replies that writers received, and hence what readers may see. Every key has one writer, whose values are
+ * numbered in increasing order, so linearizability reduces to two inequalities per read. The value is no older than any
+ * that was acknowledged or read before the read began, and no newer than the last one sent when it ended. After an
+ * unknown outcome the key is no longer written, so that a late effect cannot hide the loss of a later write.
  */
 
 interface Account {

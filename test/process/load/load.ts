@@ -1,4 +1,4 @@
-/** Writers and readers that go on whatever happens to the cluster, with a ledger of what they were told. */
+/** Runs writers and readers that continue through any cluster failure, and records their replies in a ledger. */
 import assert from 'node:assert/strict';
 import { asDcacheError } from '../../../src/base/errors.js';
 import { until } from '../../support/until.js';

@@ -1,4 +1,4 @@
-/** How long a lane of a load rests between two requests. */
+/** Determines how long a load lane pauses between two requests. */
 
 /** On a quiet machine a lane is under way about a sixth of its time. */
 const RESTS_TIMES = 5;

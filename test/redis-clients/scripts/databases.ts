@@ -1,4 +1,4 @@
-/** Databases, as Redis has them. In ecc mode a key that moves between 0 to 7 stays in its slot. */
+/** Reply scripts for Redis databases. In ecc mode, a key that moves among databases 0 to 7 stays in its slot. */
 import type { Scripts } from './script.js';
 
 export const DATABASES: Scripts = {

@@ -1,4 +1,4 @@
-/** Commands, one after the other in database 8, and the events that Redis 7.0.15 has published for each. */
+/** A sequence of commands in database 8, with the events that Redis 7.0.15 published for each. */
 import type { Line } from './script.js';
 
 export const EVENTS: readonly Line[] = [

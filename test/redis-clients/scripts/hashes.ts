@@ -1,4 +1,4 @@
-/** Hashes, and what other commands say of them. */
+/** Reply scripts for hashes, and for other commands applied to them. */
 import type { Scripts } from './script.js';
 
 export const HASHES: Scripts = {

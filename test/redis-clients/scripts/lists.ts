@@ -1,4 +1,4 @@
-/** Lists, and those who wait for them. All keys of database 9 are together. */
+/** Reply scripts for lists and their blocking commands. All keys of database 9 are in the same hash slot. */
 import type { Scripts } from './script.js';
 
 export const LISTS: Scripts = {

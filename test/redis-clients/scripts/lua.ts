@@ -1,4 +1,4 @@
-/** As Redis 7.0.15 answers them. */
+/** Reply scripts for Lua, with the replies of Redis 7.0.15. */
 import type { Scripts } from './script.js';
 
 export const LUA: Scripts = {

@@ -1,4 +1,4 @@
-/** Where dcache answers otherwise than Redis 7.0, and means to. */
+/** Reply scripts for the cases in which dcache deliberately differs from Redis 7.0. */
 import type { Scripts } from './script.js';
 
 export const OURS: Scripts = {

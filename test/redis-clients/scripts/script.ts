@@ -1,8 +1,9 @@
 /**
- * What a client sends on one connection to an empty cache, and what it is answered, line by line.
+ * Defines the format of a reply script: the requests that a client sends on one connection to an empty cache, and the
+ * replies, line by line.
  *
- * A request is its words with single spaces between them, `''` for a word without letters. A reply has its bytes, with a space for each end
- * of a line but the last. `:~100` is a time that goes on while the test runs.
+ * A request is written as its words separated by single spaces, with `''` for an empty word. A reply is written as its
+ * bytes, with a space for each line ending except the last. `:~100` stands for a time that changes while the test runs.
  */
 import { request } from '../../support/redis-socket.js';
 

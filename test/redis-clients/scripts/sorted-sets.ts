@@ -1,4 +1,7 @@
-/** Sorted sets, and what other commands say of them. All keys of database 9 are together. */
+/**
+ * Reply scripts for sorted sets, and for other commands applied to them. All keys of database 9 are in the same hash
+ * slot.
+ */
 import type { Scripts } from './script.js';
 
 export const SORTED_SETS: Scripts = {

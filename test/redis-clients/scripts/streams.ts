@@ -1,4 +1,4 @@
-/** Streams, and groups of consumers. All keys of database 9 are together. */
+/** Reply scripts for streams and consumer groups. All keys of database 9 are in the same hash slot. */
 import type { Scripts } from './script.js';
 
 export const STREAMS: Scripts = {

@@ -1,4 +1,4 @@
-/** Consumers make progress at any backlog: by themselves, in transactions and in scripts. */
+/** Tests that consumers make progress with any backlog: standalone, in transactions and in scripts. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { KvRequest } from '../../../src/store/requests.js';

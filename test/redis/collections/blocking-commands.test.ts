@@ -1,4 +1,4 @@
-/** Clients that wait for elements. */
+/** Tests clients that block waiting for elements. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Access } from '../../../src/service/access.js';

@@ -1,4 +1,4 @@
-/** Commands carried out where their keys are, on a store that a test holds. */
+/** Executes commands as the primary of their keys does, on a store that the test owns. */
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { keysAmong } from '../../../src/redis/exec/key-arguments.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';

@@ -1,4 +1,7 @@
-/** What Redis answers about sets, lists, sorted sets and streams (test/redis-clients/scripts/), asked of a store in this process. */
+/**
+ * Checks Redis's replies for sets, lists, sorted sets and streams (test/redis-clients/scripts/) against a store in this
+ * process.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { LISTS } from '../../redis-clients/scripts/lists.js';
 import { requestOf, shown } from '../../redis-clients/scripts/script.js';

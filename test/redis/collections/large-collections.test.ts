@@ -1,4 +1,7 @@
-/** Commands about more of a collection than one step takes, and many commands that become one step. */
+/**
+ * Tests commands that cover more of a collection than fits in one step, and many commands that are batched into one
+ * step.
+ */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { keyBeside } from '../../../src/redis/collections/put-collection.js';
 import { DcacheError } from '../../../src/base/errors.js';

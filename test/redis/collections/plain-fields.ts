@@ -1,4 +1,4 @@
-/** Carries out what a course asks of one collection, on a Map. */
+/** Executes a handler's operations on one collection, using a Map. */
 import { toLatin1 } from '../../../src/base/bytes.js';
 import { CollectionDraft, type Steps } from '../../../src/redis/collections/collection-draft.js';
 import { type KeyAnswer, NOTHING } from '../../../src/redis/exec/plan.js';

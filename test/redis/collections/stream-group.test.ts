@@ -1,4 +1,7 @@
-/** The two stored forms of consumer groups: they give the same replies, also side by side, and the indexed one has bounded costs. */
+/**
+ * Tests the two storage formats of consumer groups. They give the same replies, also side by side, and the indexed
+ * format has bounded costs.
+ */
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { CONSUMERS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';

@@ -1,4 +1,4 @@
-/** What is asked about connections: CLIENT KILL, where one ends others, and how commands went. */
+/** Tests commands about connections: CLIENT KILL, with which one connection closes others, and command statistics. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Access } from '../../../src/service/access.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';

@@ -1,4 +1,4 @@
-/** What clients of the Redis port are told, byte by byte. */
+/** Tests the Pub/Sub replies and messages of the Redis port, byte for byte. */
 import { afterEach, expect, test } from 'vitest';
 import { decodeUsers, encodeUsers } from '../../../src/cluster/users/user-codec.js';
 import type { User } from '../../../src/cluster/users/users.js';

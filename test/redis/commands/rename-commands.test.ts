@@ -1,4 +1,7 @@
-/** RENAME, RENAMENX and COPY where it takes several steps: for keys that are not together, and for large values. */
+/**
+ * Tests RENAME, RENAMENX and COPY where they take several steps: for keys in different hash slots, and for large
+ * values.
+ */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { encodeReplies } from '../../../src/redis/scripts/program.js';
 import { DcacheError } from '../../../src/base/errors.js';

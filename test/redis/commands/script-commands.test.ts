@@ -1,4 +1,6 @@
-/** EVAL and its kin at the Redis port, in front of a cache that answers when the test says so. */
+/**
+ * Tests EVAL and related commands on the Redis port, in front of a fake cache that replies when the test tells it to.
+ */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Role, User } from '../../../src/cluster/users/users.js';

@@ -1,4 +1,4 @@
-/** Any schedule of what a connection does, against the rules in the header of ordered-requests.ts. */
+/** Tests arbitrary schedules of a connection's requests against the rules in the header of ordered-requests.ts. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KeyOrder, type Touch } from '../../../src/redis/exec/ordered-requests.js';

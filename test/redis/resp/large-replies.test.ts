@@ -1,4 +1,7 @@
-/** Replies that take long to put together: a piece a turn, and the same bytes as at once. */
+/**
+ * Tests replies that take long to encode. They are built one piece per event-loop iteration, with the same bytes as in
+ * a single pass.
+ */
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { StringList } from '../../../src/redis/resp/large-replies.js';

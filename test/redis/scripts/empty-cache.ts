@@ -1,4 +1,4 @@
-/** Scripts on a cache that a test holds, which is empty at first. */
+/** Runs scripts on an initially empty cache that the test owns. */
 import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
 import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';

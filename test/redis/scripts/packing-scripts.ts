@@ -1,4 +1,4 @@
-/** What scripts do with `cmsgpack` and `struct`. */
+/** Sample scripts that use `cmsgpack` and `struct`. */
 
 const calls = (name: string, all: readonly string[]): readonly string[] => all.map((args) => `return ${name}(${args})`);
 const lists = (name: string, all: readonly string[]): readonly string[] =>

@@ -1,4 +1,6 @@
-/** Which scripts let what concerns other keys go by: only those that surely use no others. */
+/**
+ * Tests which scripts may be overtaken by requests for other keys: only those that certainly use no undeclared keys.
+ */
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { PlainScripts } from '../../../src/redis/scripts/plain-scripts.js';

@@ -1,4 +1,4 @@
-/** Scripts as a client sees them: what they are answered, and what remains of them. */
+/** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
 import type { SeenKey } from '../../../src/store/requests.js';
 import { ALWAYS, FOREVER } from '../../../src/store/requests.js';

@@ -1,4 +1,4 @@
-/** The Sentinel port of node n2, whose directory the test sets. */
+/** Tests the Sentinel port of node n2, whose directory the test sets. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { FailoverRequest } from '../../../src/cluster/discovery/directory.js';
 import { type DiscoveryView, resolveMasters } from '../../../src/cluster/discovery/discovery-view.js';

@@ -1,4 +1,4 @@
-/** Connections to the Redis port, in front of a cache that answers when the test says so. */
+/** Tests connections to the Redis port, in front of a fake cache that replies when the test tells it to. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { KeyReply, KvReply, KvRequest } from '../../../src/store/requests.js';

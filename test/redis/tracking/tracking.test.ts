@@ -1,4 +1,4 @@
-/** Clients that cache what they read, at one node. */
+/** Tests client-side caching on one node. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Access } from '../../../src/service/access.js';
 import type { KvReply } from '../../../src/store/requests.js';

@@ -1,6 +1,6 @@
 /**
- * What holds once nothing goes wrong and nothing is under way any more: everybody is a member again, members agree, everything that was
- * acknowledged is there, and each parity shard is what the code makes of its data (I8).
+ * Checks the invariants that hold once faults have stopped and nothing is in flight: every node is a member again, the
+ * members agree, every acknowledged write is present, and each parity shard is the encoding of its data (I8).
  */
 import { assert } from '../../../src/base/assert.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';

@@ -1,6 +1,6 @@
 /**
- * What any primary has ever held committed, by position and index. It never changes, and every member of the configuration in which
- * it was committed has it (I6).
+ * Records every entry that any primary has considered committed, by position and index. Such an entry never changes,
+ * and every member of the configuration in which it was committed has it (I6).
  */
 import { assert } from '../../../src/base/assert.js';
 import { membersOf, type Group } from '../../../src/cluster/map/cluster-map.js';

@@ -1,6 +1,6 @@
 /**
- * The data links between the nodes of a group, one for each direction: messages arrive in the order in which they were sent, or not
- * at all once the connection has broken. A link may stand and carry nothing for a while.
+ * Simulates the data links between the nodes of a group, one per direction. Messages arrive in the order sent, or not
+ * at all once the connection has broken. A link may stall for a while.
  */
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { assert } from '../../../src/base/assert.js';

@@ -1,6 +1,7 @@
 /**
- * The nodes of one group: which life of a process each place has, and what that life holds. A node that dies comes back empty, as
- * another member of the same name. Now and then no node has room for a moment, for those that ask: only learners do.
+ * Tracks the nodes of one group: the incarnation at each shard position, and the state of that incarnation. A crashed
+ * node returns empty, as another member with the same name. Occasionally all nodes briefly report no free memory; only
+ * learners check for it.
  */
 import { assert } from '../../../src/base/assert.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';

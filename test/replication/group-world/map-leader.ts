@@ -1,6 +1,7 @@
 /**
- * The leader of the map: makes the maps, which the nodes apply each in its own time, and plans what comes next from what is up and
- * what the nodes report, as the planner of a cluster does. There is no lease here: a member that is gone is taken out at once.
+ * Plays the leader that maintains the map. It produces the maps, which each node applies at its own pace, and plans the
+ * next change from the nodes' liveness and reports, as a cluster's planner does. There are no leases, so a failed
+ * member is removed immediately.
  */
 import { assert } from '../../../src/base/assert.js';
 import { applyMapCommand } from '../../../src/cluster/map/apply-map-command.js';

@@ -1,6 +1,6 @@
 /**
- * What goes wrong in a group, by chance or because a test says so: nodes crash, are taken out, bits flip, connections break and are
- * held up, messages come again. Never so much at once that values would be lost that the code promises to keep.
+ * Injects faults into a group, randomly or at a test's request: nodes crash or are removed, bits flip, connections
+ * break or stall, and messages are redelivered. Concurrent faults never exceed what the erasure code tolerates.
  */
 import type { Prng } from '../../../src/base/prng.js';
 import { primaryOf } from '../../../src/cluster/map/cluster-map.js';

@@ -1,6 +1,7 @@
 /**
- * What clients have been promised: the value of every key, by position. Where a write is under way, or the primaryship ended before
- * it was acknowledged, several values may be there; an acknowledgement leaves one, and those of later writes.
+ * Tracks what clients have been promised: the value of every key, by position. Several values are possible while a
+ * write is in flight, or if the primary lost its role before acknowledging it. An acknowledgement leaves only that
+ * write's value and those of later writes.
  */
 import type { Primary } from '../../../src/replication/primary.js';
 

@@ -1,6 +1,6 @@
 /**
- * Messages that come once more, perhaps epochs later. Links do not do that, but nothing may rest on it: a sample of all that has been
- * delivered is kept, and what would do harm if it were taken again is preferred.
+ * Redelivers messages, possibly epochs later. Real links never do that, but correctness must not depend on it. A sample
+ * of all delivered messages is kept, with preference for those that would do harm if accepted again.
  */
 import type { Prng } from '../../../src/base/prng.js';
 import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';

@@ -1,4 +1,4 @@
-/** Counts the segments that learners are sent, and those that they need not be sent since they have them. */
+/** Counts the segments that are sent to learners, and those that are skipped because the learner already has them. */
 import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 

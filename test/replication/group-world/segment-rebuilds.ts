@@ -1,6 +1,7 @@
 /**
- * Degraded reads, all at once: a segment whose bytes are elsewhere is brought back from whatever the living members in sync have of
- * its stripe, as the shell does with messages in between. Everything is either there in this moment or cannot be had.
+ * Performs degraded reads in a single step. A segment that is not held locally is rebuilt from the shards of its stripe
+ * that the live, in-sync members have, which the shell does by exchanging messages. A shard is either available at that
+ * moment or not at all.
  */
 import { assert } from '../../../src/base/assert.js';
 import type { Prng } from '../../../src/base/prng.js';

@@ -1,4 +1,4 @@
-/** What a node notes about the requests of its clients, and what several nodes come to together. */
+/** Tests the statistics that a node records about client requests, and their aggregation across nodes. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { Prng } from '../../../src/base/prng.js';

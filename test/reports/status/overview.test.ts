@@ -1,4 +1,4 @@
-/** What the page of a node and `dcache top` show of a cluster. */
+/** Tests the cluster overview that the web dashboard and `dcache top` show. */
 import { describe, expect, test } from 'vitest';
 import { LATENCY_BUCKETS } from '../../../src/reports/activity/activity.js';
 import type { ActivitySample, NodeActivity } from '../../../src/reports/activity/node-activity.js';

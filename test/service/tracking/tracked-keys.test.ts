@@ -1,4 +1,4 @@
-/** A node with tracking clients and the primary of their keys, on virtual time. */
+/** Tests a node with tracking clients and the primary of their keys, in virtual time. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { TopologyUpdates } from '../../../src/service/topology.js';

@@ -1,4 +1,4 @@
-/** Clients of several nodes in the lines of whichever leads their key, on virtual time. */
+/** Tests clients of several nodes in the wait queues of their key's primary, in virtual time. */
 import { beforeEach, expect, test } from 'vitest';
 import { TopologyUpdates } from '../../../src/service/topology.js';
 import { WaitQueues } from '../../../src/service/waiting/wait-queues.js';

@@ -1,7 +1,7 @@
 /**
- * One virtual TCP connection, from the process that made it to the one that it was made to. Frames go one way; the other way
- * goes the answer to the greeting. While the network lets nothing through they wait, as retransmission has it, until the
- * connection is given up.
+ * Simulates one TCP connection, from the connecting process to the accepting one. Frames go in one direction, and the
+ * handshake reply in the other. While the network is blocked they wait, as with retransmission, until the connection is
+ * abandoned.
  */
 import { refuseHandshake, type Handshake } from '../../../src/links/data/handshake.js';
 import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';

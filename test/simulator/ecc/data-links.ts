@@ -1,11 +1,11 @@
 /**
- * The DataLinks of a simulated node: one virtual TCP connection a pair and direction, made by the node that speaks (a real one by the
- * node that hears, which is the same to what is above: either end may notice a break first). What arrives
- * on it arrives in order and once; when it breaks, what was under way is lost, and the two ends notice at different times. A
- * process that is paused leaves what has arrived in its sockets and takes it when it runs again.
+ * Implements `DataLinks` for a simulated node, with one virtual TCP connection per pair and direction. The sender opens
+ * it. A real link is opened by the receiver, but the layers above see no difference, since either end may notice a
+ * break first. Messages arrive once and in order. When a connection breaks, messages in flight are lost, and the two
+ * ends notice at different times. A paused process leaves received data in its sockets and reads it when it resumes.
  *
- * Messages travel as the bytes of batch-codec.ts, written when they are sent. Some are written once more when they arrive,
- * and must give the same bytes. As on a real link, the bytes of a frame are overwritten once its messages have been handled.
+ * Messages are encoded by batch-codec.ts when they are sent. Some are re-encoded on arrival, and must give the same
+ * bytes. As on a real link, the bytes of a frame are overwritten once its messages have been handled.
  */
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { withOwnEntries } from '../../support/own-entries.js';

@@ -1,6 +1,6 @@
 /**
- * The network between data ports: that of the control ports, with the same splits, cuts and stalls, and faults of its own that
- * concern data links alone.
+ * Simulates the network between data ports. It shares the partitions, cuts and stalls of the control network, and adds
+ * faults that affect only data links.
  */
 import type { DataPeer } from '../../../src/actors/ecc/ports.js';
 import type { Prng } from '../../../src/base/prng.js';

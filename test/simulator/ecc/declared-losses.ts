@@ -1,11 +1,13 @@
 /**
- * Losses beyond what is promised, in the runs that are to have one: more memories of a group end at once than parity can bear. Such a
- * run goes on. What is checked then (docs/internals/replication.md):
+ * Handles runs that deliberately exceed the fault tolerance: more nodes of a group lose their memory at the same time
+ * than parity can cover. Such a run continues, with these checks (docs/internals/replication.md):
  *
- * - A loss is declared of a group of which too many lives are over, and of no other; it raises the generation by one.
- * - Nothing is presented as missing before: to the history, every key of a partition whose holder is lost may end from the
- *   declaration on, until the group is whole again. The keys of all others may not, and nothing may be read that was not there.
- * - Once the group is whole, every sealed segment can be rebuilt from any k again (decodability-checker.ts); until then it may lack some.
+ * - A loss is declared only for a group that has lost too many incarnations, and it increments the generation by one.
+ * - No key is reported missing before the declaration. In the history, every key of a partition whose holder is lost
+ *   may disappear from the declaration until the group is fully redundant again. Keys of other partitions may not, and
+ *   no read may return a value that was not there.
+ * - Once the group is fully redundant, every sealed segment can again be rebuilt from any k members
+ *   (decodability-checker.ts). Until then some may be missing.
  */
 import { neededMembers, sameMember, type ClusterMap, type Group } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';

@@ -1,4 +1,7 @@
-/** What the checkers of ecc mode share: the lives that run, the map as it is committed, and whom to tell what is broken. */
+/**
+ * The state that the ecc mode checkers share: the running incarnations, the committed map, and where to report
+ * violations.
+ */
 import {
   departedMembers,
   sameMember,

@@ -1,4 +1,7 @@
-/** One life of a node of ecc mode as the checkers see it from outside: its replicas, its map, its right to answer. */
+/**
+ * One incarnation of an ecc mode node as the checkers see it from outside: its replicas, its map and its right to
+ * serve.
+ */
 import { LeaseReader, type LeaseReaderDeps } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { RestoredImages } from '../../../src/actors/ecc/restored-images.js';
 import { EMPTY_MAP, type ClusterMap, type Group, type GroupMember } from '../../../src/cluster/map/cluster-map.js';

@@ -1,6 +1,6 @@
 /**
- * What goes wrong in ecc mode: what does in raft mode, within what is promised (loss-oracle.ts), and what befalls data links and
- * several nodes at once.
+ * Defines the faults of ecc mode: those of Raft mode, within the fault tolerance (loss-oracle.ts), plus faults of data
+ * links and of several nodes at the same time.
  */
 import type { Prng } from '../../../src/base/prng.js';
 import {

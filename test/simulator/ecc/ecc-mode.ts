@@ -1,4 +1,6 @@
-/** ecc mode in the simulator: data links, data sides, and the checkers that look at them after every event. */
+/**
+ * Implements ecc mode in the simulator: data links, data sides, and the checkers that inspect them after every event.
+ */
 import { chooseKernel } from '../../../src/threads/codec-pool/xor-kernels.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { Prng } from '../../../src/base/prng.js';

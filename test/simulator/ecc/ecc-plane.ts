@@ -1,4 +1,7 @@
-/** The data side of one life in ecc mode: the objects of the real node on simulated links, clocks and codec pool. */
+/**
+ * The data side of one incarnation in ecc mode. It runs the real node's objects on simulated links, clocks and codec
+ * pool.
+ */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
 import type { Persist } from '../../../src/cluster/membership/members.js';

@@ -1,4 +1,7 @@
-/** What the committed entries of partitions do, counted by kind: whether a run has come to what it was meant to come to. */
+/**
+ * Counts the committed entries of partitions by kind, to show whether a run reached the situations that it was meant to
+ * reach.
+ */
 import { visitEntry } from '../../../src/replication/entry-codec.js';
 import type { EccCluster } from './ecc-cluster.js';
 

@@ -1,11 +1,12 @@
 /**
- * What nodes evict, as a part of the history. Nobody asks for an eviction, so it has no answer; but it is a command in the log of its
- * partition, and for the clients the same as a delete at the moment at which that is committed: whoever finds the key missing because of it
- * waits for that (I7), and whoever has found it there was before it in the log. So an evicted value must not be read again, nor may any
- * key be missing that was neither deleted nor evicted.
+ * Adds evictions to the history. No client requests an eviction, so it has no reply. However, it is a command in its
+ * partition's log, and to clients it equals a delete at the moment of its commit: a read that misses because of it
+ * waits for that commit (I7), and a read that found the key preceded it in the log. An evicted value must therefore
+ * never be read again, and no key may be missing unless it was deleted or evicted.
  *
- * A large value may end piece by piece (store/reclaim/expirer.ts): it is missing from the first piece on, and what ends with the others may be
- * nothing. To the history, the key is missing or as it was, from each of them on. A hash ends at once, with its first record.
+ * A large value may be evicted piece by piece (store/reclaim/expirer.ts). It is missing from the first piece on, and
+ * the later pieces may delete nothing. In the history, each of them leaves the key either missing or unchanged. A hash
+ * is evicted atomically, with its first record.
  */
 import { visitEntry } from '../../../src/replication/entry-codec.js';
 import { PROMISE_MS } from '../../../src/service/near/messages.js';

@@ -1,6 +1,7 @@
 /**
- * Bits that have flipped in parity shards: which they are, and whether they are still wrong. A flip stays through folds and unfolds, which
- * are linear, until the shard is begun anew or gone. Who flips one has the node scrubbed, again and again until it is mended.
+ * Tracks bits that were flipped in parity shards, and whether they are still wrong. Folds and unfolds are linear, so a
+ * flip persists until the shard is reset or dropped. After a flip, the node is scrubbed repeatedly until the shard is
+ * repaired.
  */
 import type { Prng } from '../../../src/base/prng.js';
 import type { ParityShards } from '../../../src/replication/parity-shards.js';

@@ -1,7 +1,7 @@
 /**
- * What ecc mode promises to bear: that no more than m nodes of a group are out of sync at once, their memory
- * lost, or taken out and not back yet. Says what may go wrong now so that it stays within that, whatever follows, and notices
- * when it has not.
+ * Enforces the fault tolerance of ecc mode: at most m nodes of a group may be out of sync at a time, because they lost
+ * their memory or were removed and have not rejoined. It determines which faults are allowed now so that the run stays
+ * within that bound whatever follows, and detects when the bound was exceeded.
  */
 import type { Group } from '../../../src/cluster/map/cluster-map.js';
 import type { SimNode } from '../node.js';

@@ -1,6 +1,7 @@
 /**
- * Programs with a near cache, whose reads are part of the history (I30). Their clocks are at either end of the drift, they are stopped for a while
- * and read before they look at their links, and links hang, and break at one end before the other.
+ * Simulates clients with a near cache, whose reads are part of the history (I30). Their clocks run at either extreme of
+ * the allowed drift. They are paused for a while, and then read before they poll their links. Links hang, and break at
+ * one end before the other.
  */
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';

@@ -1,12 +1,12 @@
 /**
- * Runs in which nodes keep journals: the setting changes, disks fill, and the power of more than m machines is cut. What is checked then
- * (docs/internals/replication.md):
+ * Handles runs in which nodes keep journals: the setting changes, disks fill up, and more than m machines lose power.
+ * It checks (docs/internals/replication.md):
  *
- * - I31: whenever a member ends, a disk that calls its life whole has all that is committed; nobody comes in sync without being on his disk;
- *   and no file of a journal goes that an image needs.
- * - I32: only what too few members are left of is undone, never what was called durable, and no version is given twice. To the history, what was
- *   answered from the first entry on that is undone has an unknown outcome.
- * - I36: a node that is started with a journal after a stop never has a moment at which its disk lacks the group.
+ * - I31: whenever a member exits, a disk that marks its incarnation as whole has every committed entry; no node comes
+ *   in sync before its state is on its disk; and no journal file is deleted while an image needs it.
+ * - I32: only groups with too few surviving members are undone, entries declared durable never are, and no version is
+ *   assigned twice. In the history, replies from the first undone entry on have an unknown outcome.
+ * - I36: a node that is started with a journal after a shutdown has the group on its disk at every moment.
  * - I38: a node whose flush hangs asks to leave.
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';

@@ -1,9 +1,10 @@
 /**
- * Bits that have flipped in sealed segments at those who lead their partitions, and whether they are still wrong: in keys and values that are
- * live, and in dead records, their lengths as likely as the rest, which count for whoever reads a segment from record to record.
+ * Tracks bits that were flipped in the sealed segments of primaries, and whether they are still wrong. Flips hit live
+ * keys and values, and also dead records, which matter to code that scans a segment record by record. A dead record's
+ * lengths are as likely to be hit as the rest of it.
  *
- * Nobody may let the wrong bytes out: no read, no rebuild, no transfer, no release, no cleaning. Who flips one has the node scrubbed, again
- * and again until it is mended.
+ * No read, rebuild, transfer, release or cleaning may propagate the wrong bytes. After a flip, the node is scrubbed
+ * repeatedly until the segment is repaired.
  */
 import type { Prng } from '../../../src/base/prng.js';
 import { RecordView } from '../../../src/store/segments/record.js';

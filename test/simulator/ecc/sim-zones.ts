@@ -1,4 +1,7 @@
-/** The zones of a simulated cluster: where nodes are, and whether the holders of each group are spread evenly over them when all is at rest. */
+/**
+ * Assigns the nodes of a simulated cluster to zones, and checks that the holders of each group are spread evenly over
+ * the zones once the cluster has settled.
+ */
 import type { Group } from '../../../src/cluster/map/cluster-map.js';
 
 /** By turns: n1, n2, n3 and so on are in different ones. */

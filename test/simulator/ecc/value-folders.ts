@@ -1,6 +1,7 @@
 /**
- * What simulated nodes write while they run and when they are stopped, and what befalls it: a process is killed while it writes, somebody puts an old
- * folder back, a file that is spent is still there, a write is torn. None of that takes from a group what it cannot do without.
+ * Simulates the files that nodes write while running and at shutdown, and their faults: a process is killed while it
+ * writes, an operator restores an old directory, a spent file is still present, or a write is torn. None of these
+ * faults takes away anything that a group depends on.
  */
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import { RestoredImages } from '../../../src/actors/ecc/restored-images.js';

@@ -1,6 +1,6 @@
 /**
- * What is left out of a run: a few plain values, from which together with the seed the shortened run follows. They are printed
- * after a search (minimize.ts) and taken by `npm run simulate -- --cut`.
+ * Describes what is omitted from a run, as a few plain values that together with the seed determine the shortened run.
+ * They are printed after minimization (minimize.ts) and accepted by `npm run simulate -- --cut`.
  */
 import { defaultCode } from '../../../src/cluster/code-layout.js';
 import type { Parameters } from '../scenario/parameters.js';

@@ -1,7 +1,7 @@
 /**
- * Shortens a run that fails, while the same thing remains the first that is broken: fewer mishaps (delta debugging: Zeller and
- * Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002), nodes, clients, operations and keys, an earlier end. What is
- * left out shifts the random numbers of all that follows, so each attempt is made with a few salts.
+ * Minimizes a failing run while its first violation stays the same. It tries fewer faults (delta debugging: Zeller and
+ * Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002), fewer nodes, clients, operations and keys, and
+ * an earlier end. An omission shifts all subsequent random numbers, so each attempt is made with a few salts.
  */
 import type { Parameters } from '../scenario/parameters.js';
 import type { Verdict } from '../cluster.js';

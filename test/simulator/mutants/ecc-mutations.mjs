@@ -1,7 +1,8 @@
 /**
- * Bugs to plant in ecc mode, as those of mutations.mjs. Each breaks an invariant of docs/internals/replication.md. Those with `world:
- * 'group'` are hunted in one group under random interleavings (test/replication/group-world.ts), those with `world: 'leases'` in a
- * cluster of nothing but leases and maps (test/cluster/lease-simulation.ts).
+ * Lists the bugs to inject into ecc mode, in the format of mutations.mjs. Each violates an invariant of
+ * docs/internals/replication.md. Those with `world: 'group'` are hunted in one group under random interleavings
+ * (test/replication/group-world.ts), and those with `world: 'leases'` in the simulation of only leases and maps
+ * (test/cluster/lease-simulation.ts).
  */
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';

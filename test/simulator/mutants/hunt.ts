@@ -1,8 +1,9 @@
 /**
- * Runs seeds until one fails: the program that a planted bug is built into (bin/mutants.mjs).
- * Arguments: mode (of the whole cluster's simulator; `group`: one group under random interleavings; `leases`: leases and maps alone;
- * `near`: ecc mode with near readers),
- * first seed, number of seeds. The last line of its output is the outcome as JSON.
+ * Runs seeds until one fails. This is the program into which bin/mutants.mjs builds an injected bug.
+ *
+ * The arguments are the mode, the first seed and the number of seeds. The mode is one of the cluster simulator's,
+ * `group` (one group under random interleavings), `leases` (only leases and maps) or `near` (ecc mode with near
+ * readers). The last line of the output is the outcome as JSON.
  */
 import { isMode } from '../../../src/base/ids.js';
 import { LeaseSimulation } from '../../cluster/lease-simulation.js';

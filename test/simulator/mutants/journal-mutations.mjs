@@ -1,4 +1,7 @@
-/** Bugs in what nodes of ecc mode keep on their disks while they run (docs/internals/replication.md, I31, I32, I35, I36 and I38). */
+/**
+ * Lists the bugs to inject into the state that running ecc mode nodes keep on disk (docs/internals/replication.md, I31,
+ * I32, I35, I36 and I38).
+ */
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const JOURNAL_MUTATIONS = [

@@ -1,6 +1,6 @@
 /**
- * Bugs to plant, one at a time: in `file`, the text `find`, which occurs exactly once, becomes `put`. Each breaks a rule
- * that a promise of dcache rests on, so the simulator has to notice. Read by bin/mutants.mjs.
+ * Lists the bugs that bin/mutants.mjs injects, one at a time. In `file`, the text `find`, which occurs exactly once, is
+ * replaced by `put`. Each bug breaks a rule that a guarantee of dcache depends on, so the simulator must detect it.
  */
 
 /**

@@ -1,4 +1,7 @@
-/** Bugs to plant in the near cache, as those of mutations.mjs. They are hunted in runs of ecc mode that all have near readers. */
+/**
+ * Lists the bugs to inject into the near cache, in the format of mutations.mjs. They are hunted in ecc mode runs that
+ * all have near readers.
+ */
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const NEAR_MUTATIONS = [

@@ -1,4 +1,4 @@
-/** How a bug of the lists beside this gets into a source. */
+/** Applies a mutation from the lists in this directory to a source file. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../../../bin/tooling/files.mjs';

@@ -1,4 +1,7 @@
-/** The link over which a node reaches the lines of another one: in order, until a process ends or something is sent into a cut. */
+/**
+ * Simulates the link over which a node reaches the wait queues of another. It delivers in order, until a process exits
+ * or a message is sent across a network partition.
+ */
 import type { Prng } from '../../../src/base/prng.js';
 import type { WaitQueueOwner, WaitQueues, Ticket } from '../../../src/service/waiting/wait-queues.js';
 import type { Party } from '../call.js';

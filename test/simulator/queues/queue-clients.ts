@@ -1,9 +1,11 @@
 /**
- * Clients of one list, at whichever nodes: some push, others wait for elements. Their pushes and pops have to be linearizable, up to a last
- * pop that finds nothing: so no element is lost or given twice. When all is healed, each who still waits has to stand in line at the node
- * that leads the list, no element may lie there, and the next ones go to them in the order in which they came (I24).
+ * Runs clients of one list on arbitrary nodes; some push, and others block for elements. Their pushes and pops must be
+ * linearizable, up to a final pop that finds nothing, so no element is lost or delivered twice. After all faults have
+ * healed, every client that is still blocked must be in the wait queue on the list's primary, the list must be empty,
+ * and new elements must go to these clients in arrival order (I24).
  *
- * Who pushes also sets keys that live for a moment, none twice: of each at most one `expired` may be told (I25).
+ * The pushing clients also set keys with short TTLs, each only once. At most one `expired` event may be published for
+ * each (I25).
  */
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -29,7 +31,10 @@ interface Waiting {
   readonly client: string;
   readonly node: QueueNode;
   readonly sinceMs: number;
-  /** When he has last found nothing; Infinity while he has his turn, which a request that hangs may keep for seconds. */
+  /**
+   * When the client last found nothing. It is Infinity while the client handles a wake-up, which a hanging request may
+   * prolong for seconds.
+   */
   readonly turnOverMs: number;
 }
 
@@ -111,7 +116,8 @@ export class QueueClients {
     const [count, beganMs] = [waiting.size, world.time.nowMs];
     // Those who began in the same moment may be served in any order.
     const oldest = [...waiting].filter(({ sinceMs }) => sinceMs === first.sinceMs);
-    // Who is late with his turn is passed over, with all of his node, until the line has heard of him.
+    // A client that is slow to handle its wake-up is skipped, with all clients of its node, until the wait queue hears
+    // from it.
     let isCalm = this.areAllInLine() && [...waiting].every(({ turnOverMs }) => turnOverMs + MAX_DELAY_MS < beganMs);
     const forget = [...waiting].map(({ node }) => node.life.topology.listen(() => (isCalm = false)));
     await this.push('the last', first.node);

@@ -1,4 +1,4 @@
-/** A list that is pushed to at one end and popped at the other, for the checker. */
+/** The checker's model of a list that is pushed at one end and popped at the other. */
 import type { Model } from '../../checker/model.js';
 
 export type QueueInput = { readonly type: 'push'; readonly element: string } | { readonly type: 'pop' };

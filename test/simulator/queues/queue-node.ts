@@ -1,4 +1,7 @@
-/** One life of a node as the clients of a queue have it: its lines and waits, put together as in src/links/pubsub, and Redis' commands. */
+/**
+ * One incarnation of a node as the queue clients see it: its wait queues and blocked clients, wired as in
+ * src/links/pubsub, and the Redis commands.
+ */
 import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';

@@ -1,4 +1,4 @@
-/** Who comes to which address in a run. In most, every node stays where it is, and there is one cluster. */
+/** Determines which nodes move to which addresses in a run. Most runs have one cluster, and no node moves. */
 import type { Draw } from './draw.js';
 
 /** A second cluster with nodes of the same names: one that is founded at the address that a node has left, or one that moves there. */

@@ -1,6 +1,6 @@
 /**
- * Draws parameters by name: what one is follows from the seed and its own name alone. So a parameter or a kind of fault that is
- * added changes no other one, and a run can be repeated with one of them replaced.
+ * Draws parameters by name. Each value depends only on the seed and the parameter's name, so adding a parameter or a
+ * kind of fault changes no other, and a run can be repeated with one parameter overridden.
  */
 import { Fnv32 } from '../../../src/base/fnv.js';
 import { Prng } from '../../../src/base/prng.js';

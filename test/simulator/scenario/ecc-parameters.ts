@@ -1,4 +1,4 @@
-/** The parameters of a run in ecc mode: codes, leases, segment sizes and data links on top of what both modes have. */
+/** Draws the parameters that ecc mode adds to the common ones: erasure codes, leases, segment sizes and data links. */
 import { LIMITS } from '../../../src/base/limits.js';
 import { checkCode, defaultCode, type Code } from '../../../src/cluster/code-layout.js';
 import type { EccTimings } from '../../../src/cluster/leases/ecc-timings.js';

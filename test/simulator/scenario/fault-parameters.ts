@@ -1,9 +1,9 @@
 /**
- * Which mishaps there are in a run, how often, how long and to whom: the whole schedule is drawn before the run begins, so that a
- * part of it can be left out while the rest stays as it is.
+ * Determines the faults of a run, with their frequency, duration and victims. The whole schedule is drawn before the
+ * run starts, so that a part can be omitted without changing the rest.
  *
- * As in swarm testing (Groce et al., Swarm Testing, ISSTA 2012) every run leaves out many kinds altogether: what one kind hides,
- * by ending what another began, comes to light where it is missing.
+ * As in swarm testing (Groce et al., Swarm Testing, ISSTA 2012), every run omits many kinds of faults entirely. One
+ * kind can mask a bug by ending what another began, and the bug shows in runs without that kind.
  */
 import type { Prng } from '../../../src/base/prng.js';
 import type { FaultKind } from '../fault-counts.js';

@@ -1,4 +1,4 @@
-/** How the network between control ports, and between clients and nodes, treats single messages. */
+/** Determines how the network treats single messages between control ports, and between clients and nodes. */
 import type { Draw } from './draw.js';
 
 export interface NetworkParameters {

@@ -1,4 +1,4 @@
-/** What a node of either mode is configured with, and the disk it runs on. */
+/** Draws the configuration of a node in either mode, and the parameters of its disk. */
 import type { FlowLimits } from '../../../src/actors/control/control-options.js';
 import type { SnapshotPolicy } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
 import type { Draw } from './draw.js';

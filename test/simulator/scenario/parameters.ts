@@ -1,6 +1,7 @@
 /**
- * Everything that distinguishes one run from another, drawn from its seed: plain values, from which the run follows. Parts of
- * them are in files of their own; what one mode has on top, in raft-parameters.ts and ecc-parameters.ts.
+ * Defines everything that distinguishes one run from another, as plain values that are drawn from the seed and
+ * determine the run. Some groups of parameters have their own files; the mode-specific ones are in raft-parameters.ts
+ * and ecc-parameters.ts.
  */
 import type { Mode } from '../../../src/base/ids.js';
 import type { ControlTimings, FlowLimits } from '../../../src/actors/control/control-options.js';

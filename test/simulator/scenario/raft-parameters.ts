@@ -1,4 +1,4 @@
-/** The parameters of a run in raft mode. */
+/** Draws the parameters of a run in Raft mode. */
 import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import { strikesOf } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';

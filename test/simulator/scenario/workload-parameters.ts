@@ -1,4 +1,7 @@
-/** What clients ask for. Kinds of requests are left out of whole runs, as kinds of faults are: those that remain go deeper. */
+/**
+ * Draws the client workload. As with faults, each run omits some kinds of requests, so that the remaining ones are
+ * explored more deeply.
+ */
 import type { Draw } from './draw.js';
 
 /** Shares of the kinds of writes; 0: there are none in this run. */

@@ -1,4 +1,7 @@
-/** The bytes of every form of a write in the log of raft mode. They are on disks: a line is added here, and none ever changes. */
+/**
+ * Pins the encoding of every form of write in the Raft mode log. These bytes exist on disks, so lines may be added here
+ * but never changed.
+ */
 import { expect, test } from 'vitest';
 import { ByteReader } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';

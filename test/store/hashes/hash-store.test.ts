@@ -1,4 +1,7 @@
-/** Hashes in a store of segments: what a change writes, and that a scan finds every field once, whatever the number of buckets. */
+/**
+ * Tests hashes in a segment store: what a change writes, and that a scan returns every field once for any number of
+ * buckets.
+ */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { pageIn, valuesIn } from '../../../src/store/hashes/hash-answers.js';

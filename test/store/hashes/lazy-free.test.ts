@@ -1,4 +1,7 @@
-/** Collections of any size: they end and are renamed by their heads, and those of release 0.2.0 become such ones as they are. */
+/**
+ * Tests collections of any size. They are deleted and renamed through their heads, and those of release 0.2.0 are
+ * converted in place.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
 import { valuesIn } from '../../../src/store/hashes/hash-answers.js';

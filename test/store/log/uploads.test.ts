@@ -1,4 +1,7 @@
-/** Large values that come in pieces through the log: the segment store and the Map store answer alike, and nothing stays behind. */
+/**
+ * Tests large values that arrive in pieces through the log. The segment store and the Map store reply identically, and
+ * nothing leaks.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodeWriteBatch, encodeWriteBatch } from '../../../src/store/log/write-batch.js';

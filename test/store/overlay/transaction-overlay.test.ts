@@ -1,4 +1,7 @@
-/** A draft of hashes, which reads only the fields that are asked for, does to the keys what was done to it. */
+/**
+ * Tests that an overlay of hashes, which reads only the requested fields, applies to the keys exactly the changes made
+ * to it.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TransactionOverlay } from '../../../src/store/overlay/transaction-overlay.js';

@@ -1,4 +1,4 @@
-/** How much of a store is moved and left dead while it is written to, and once nobody writes any more. */
+/** Tests how much of a store is moved and how much is left dead, during writes and after they stop. */
 import { expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
 import { STANDARD_LAYOUT } from '../../../src/store/segments/layout.js';

@@ -1,4 +1,6 @@
-/** The eviction order of `lru` in ecc mode, on a store that is relieved in steps as its node would do it. */
+/**
+ * Tests the eviction order of `lru` in ecc mode, on a store that frees memory in steps as its node would make it do.
+ */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
 import { unitInterval, ZipfianRanks } from '../../../src/bench/workload/key-chooser.js';

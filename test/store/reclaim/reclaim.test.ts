@@ -1,4 +1,7 @@
-/** A store that shares its node's memory with others makes room, a step at a time: what goes, what stays, and how much is moved for it. */
+/**
+ * Tests how a store that shares its node's memory with others frees memory step by step: what is removed, what stays,
+ * and how much is moved.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PartitionStore } from '../../../src/store/segments/partition-store.js';
 import { RecordView } from '../../../src/store/segments/record.js';

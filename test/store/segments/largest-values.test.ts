@@ -1,4 +1,4 @@
-/** Large values are found by looking at parts of the memory. */
+/** Tests that large values are found by inspecting parts of the memory. */
 import { expect, test } from 'vitest';
 import { editHash } from '../../../src/store/hashes/hash-edits.js';
 import { Prng } from '../../../src/base/prng.js';

@@ -1,4 +1,4 @@
-/** Values that are stored packed: clients see what they have written, whatever is done to it. */
+/** Tests values that are stored compressed. Clients see what they wrote, whatever operations are applied. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ValuePacker } from '../../../src/compression/value-packer.js';
 import { repacked, Repacking, storeRepacked } from '../../../src/store/segments/repacking.js';

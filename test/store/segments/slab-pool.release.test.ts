@@ -1,4 +1,4 @@
-/** The slab pool returns idle regions to the operating system, whose part is played by overwriting them. */
+/** Tests that the slab pool returns idle regions to the operating system, which is simulated by overwriting them. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';

@@ -1,10 +1,11 @@
 /**
- * Our bytes against those of @ronomon/reed-solomon's own `encode`.
+ * Compares our output with that of @ronomon/reed-solomon's own `encode`.
  *
- * The addon cuts shards into bands when (1 + k w) packets exceed 1 MiB: it halves the packet until they fit (or the
- * packet is odd or at most 64 bytes), and codes band by band. Ours are others. So up to that size the bytes are equal as they
- * are; beyond it they are equal after moving the bytes of each shard from its bands to ours, a permutation that is the same for
- * all shards: coding is XORs of the bytes at one place in all packets, and bands only say which bytes are at one place.
+ * The addon splits shards into bands when (1 + k w) packets exceed 1 MiB: it halves the packet until they fit (or the
+ * packet is odd or at most 64 bytes), and encodes band by band. Our bands differ. Up to that size the bytes are
+ * therefore identical. Beyond it they are identical after each shard's bytes are moved from the addon's bands to ours,
+ * by a permutation that is the same for all shards. This holds because encoding XORs the bytes at the same offset in
+ * all packets, and bands only determine which bytes share an offset.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,7 @@
-/** The codec pool's worker, with a death wish: a batch with a shard that begins with 0xdead ends the thread, as a crash in the middle of it would. */
+/**
+ * A codec pool worker that exits when a batch has a shard beginning with 0xdead, to simulate a crash in the middle of
+ * the batch.
+ */
 import runBatch from '../../../dist/threads/codec-pool/worker.js';
 
 export default function runUntilDeath(jobs) {

@@ -1,4 +1,4 @@
-/** The whole of @ronomon/reed-solomon, typed, for comparisons. The program itself uses only its XOR. */
+/** Exposes all of @ronomon/reed-solomon with types, for comparisons. dcache itself uses only its XOR. */
 import { createRequire } from 'node:module';
 
 interface ReedSolomonAddon {

@@ -1,2 +1,2 @@
-/** A worker that ends before it is ready. */
+/** A worker that exits before it is ready. */
 process.exit(7);

@@ -1,4 +1,6 @@
-/** Five nodes with journals, on virtual time. Group 0 has data on n1, n2, n3 and parity on n4, n5. */
+/**
+ * Tests checkpoints on five nodes with journals, in virtual time. Group 0 has data on n1, n2, n3 and parity on n4, n5.
+ */
 import { describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../../src/base/errors.js';
 import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';

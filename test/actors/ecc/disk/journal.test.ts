@@ -1,4 +1,4 @@
-/** When a journal with `always` begins its flushes, on virtual time. */
+/** Tests when a journal with `always` starts its flushes, in virtual time. */
 import { expect, test } from 'vitest';
 import { Journal } from '../../../../src/actors/ecc/disk/journal.js';
 import { DISK_RULES } from '../../../../src/actors/ecc/disk/value-disk.js';

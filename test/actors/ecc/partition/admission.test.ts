@@ -1,4 +1,4 @@
-/** Which writes are let through, wait or are refused, by what the members have told of their memory. */
+/** Tests which writes are admitted, delayed or refused, based on the memory that the members have reported. */
 import { beforeEach, expect, test } from 'vitest';
 import { Admission } from '../../../../src/actors/ecc/partition/admission.js';
 import { DcacheError } from '../../../../src/base/errors.js';

@@ -1,4 +1,6 @@
-/** A read of a whole large collection: checked in several turns, decided in one. */
+/**
+ * Tests reads of a whole large collection, which are verified over several event-loop iterations and executed in one.
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { fieldsIn } from '../../../../src/store/hashes/fields.js';
 import { ALWAYS, type KvRequest } from '../../../../src/store/requests.js';

@@ -1,4 +1,4 @@
-/** A primary whose log the test commits, on a real store. */
+/** A fake primary on a real store. The test decides when its log commits. */
 import { ValuePacker } from '../../../../src/compression/value-packer.js';
 import type { Pressure } from '../../../../src/replication/node-memory.js';
 import type { LedPartition } from '../../../../src/actors/ecc/replica.js';

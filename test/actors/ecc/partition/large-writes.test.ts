@@ -1,4 +1,4 @@
-/** Changes of a part of a large value, which are written in pieces as a set of the whole. */
+/** Tests partial updates of a large value, which are written in pieces as a set of the whole value. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
 import type { KvRequest } from '../../../../src/store/requests.js';

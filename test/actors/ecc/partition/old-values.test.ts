@@ -1,4 +1,4 @@
-/** Large values that a write answers with, and parts of them. */
+/** Tests replies that contain a large value, such as the old value of a write, or a part of one. */
 import { beforeEach, expect, test } from 'vitest';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../../src/store/requests.js';
 import { bytes, ServedPartition, set, type Tracked } from './served-partition.js';

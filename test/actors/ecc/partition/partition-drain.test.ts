@@ -1,4 +1,7 @@
-/** A partition is drained before its primary hands it over: nothing begins that would change it, until it is resumed or ends. */
+/**
+ * Tests the draining of a partition before a graceful handover: no change starts until the partition is resumed or
+ * closed.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { bytes, GET, SCAN, ServedPartition, set } from './served-partition.js';
 

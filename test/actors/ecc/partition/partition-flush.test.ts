@@ -1,4 +1,4 @@
-/** A flush of a partition: one entry ends all keys, and what they leave is cleared away later. */
+/** Tests the flush of a partition: one entry deletes all keys, and their records are reclaimed later. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { decodeHeader, encodeHeader, headerOf } from '../../../../src/replication/entry-codec.js';
 import { ALL_DATABASES, keyIn } from '../../../../src/store/databases.js';

@@ -1,4 +1,4 @@
-/** What the service of a partition does that no request asks for. */
+/** Tests the background maintenance of a partition service. */
 import { beforeEach, expect, test } from 'vitest';
 import { locationAt } from '../../../../src/store/segments/layout.js';
 import { RecordRefs, RecordView } from '../../../../src/store/segments/record.js';

@@ -1,4 +1,7 @@
-/** The two ways of a set (partition-service.ts, slow-path.ts), each over a real primary: they write the same. */
+/**
+ * Tests that the fast path and the slow path of a set (partition-service.ts, slow-path.ts) write the same data, each on
+ * a real primary.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';

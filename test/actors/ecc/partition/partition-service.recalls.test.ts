@@ -1,4 +1,7 @@
-/** What the service of a partition keeps to itself while somebody has a copy of a key that has changed (docs/internals/replication.md, I30). */
+/**
+ * Tests what a partition service withholds while a client still caches a key that has changed
+ * (docs/internals/replication.md, I30).
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { ByteSlab } from '../../../../src/base/bytes.js';
 import type { KvRequest } from '../../../../src/store/requests.js';

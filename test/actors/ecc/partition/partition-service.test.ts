@@ -1,4 +1,4 @@
-/** When the service of a partition answers a request, and with what. */
+/** Tests when a partition service replies to a request, and what it replies. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ByteSlab } from '../../../../src/base/bytes.js';
 import { DcacheError } from '../../../../src/base/errors.js';

@@ -1,4 +1,4 @@
-/** Scripts at the primary of their keys. */
+/** Tests scripts on the primary of their keys. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
 import { asLongProgram } from '../../../../src/store/scripts.js';

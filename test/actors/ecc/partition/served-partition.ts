@@ -1,4 +1,4 @@
-/** The service of one partition, with a primary whose commits the test decides, and everything around it in its hands. */
+/** A fixture with the service of one partition. The test controls the primary's commits and all other dependencies. */
 import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
 import { NearHolds, nearRules } from '../../../../src/actors/ecc/partition/near-holds.js';
 import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';

@@ -1,6 +1,7 @@
 /**
- * I15 and I16: nobody loses its places or its vote for being away before the leader who takes them has missed it for as long as nodes are
- * waited for. Counted by true time, from what arrives at whoever led in the term of the command.
+ * Checks I15 and I16: an absent node loses its shard positions or its vote only after the leader that takes them has
+ * not heard from it for the full waiting period. The period is measured in true time, from the messages that reached
+ * the leader of the command's term.
  */
 import type { Heartbeat } from '../../../../src/cluster/leases/heartbeat.js';
 import { decodeConfChange } from '../../../../src/raft/conf-change.js';

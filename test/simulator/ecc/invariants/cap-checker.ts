@@ -1,4 +1,7 @@
-/** The hard promise of a memory cap: nobody ever holds more. Looks at a node after each of its turns, and counts those that get short. */
+/**
+ * Checks the hard guarantee that no node ever exceeds its memory limit. It inspects a node after each event-loop
+ * iteration, and counts the nodes that run short of memory.
+ */
 import type { NodeMemory } from '../../../../src/replication/node-memory.js';
 import { type FaultCounts, MEMORY_SHORT } from '../../fault-counts.js';
 import type { EccCluster } from '../ecc-cluster.js';

@@ -1,6 +1,7 @@
 /**
- * I10: whatever loss of members leaves k in sync, every sealed segment can be rebuilt from those that remain. Looks at groups that are
- * quiet, since what is under way may have to be waited for: there, brute force over all sets of k members.
+ * Checks I10: after any loss of members that leaves k in sync, every sealed segment can be rebuilt from the survivors.
+ * It inspects only quiescent groups, since a rebuild may have to wait for work in flight, and tries all sets of k
+ * members by brute force.
  */
 import type { ErasureCodec, ParityShard } from '../../../../src/erasure/erasure-codec.js';
 import { setOf } from '../../../../src/erasure/erasure-code.js';

@@ -1,6 +1,6 @@
 /**
- * I21: a dictionary is dropped when nobody who could lead a partition has a value that is packed with it. Whoever is in sync could, with what its log
- * has by then.
+ * Checks I21: a dictionary is dropped only when no node that could become primary of a partition has a value compressed
+ * with it. Any in-sync member could become primary, with the entries that its log has by then.
  */
 import { sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import { NO_DICTIONARIES, type Dictionaries } from '../../../../src/cluster/dictionaries/dictionaries.js';

@@ -1,6 +1,6 @@
 /**
- * I4: at most one node could answer reads for a partition at any instant, by true time; and a primary that is taken out of its group
- * could not answer any more.
+ * Checks I4: at any instant in true time, at most one node can serve reads for a partition, and a primary that is
+ * removed from its group can no longer serve them.
  */
 import { primaryOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import type { EccLife, PartitionSeen } from '../ecc-life.js';

@@ -1,6 +1,7 @@
 /**
- * I5 and I6: what a primary holds committed is in the log of every member, and committed entries never change. Sees every log after
- * every turn of its node, and what arrives in the turn in which it is applied.
+ * Checks I5 and I6: every entry that a primary considers committed is in the log of every member, and committed entries
+ * never change. It inspects every log after every event-loop iteration of its node, and also sees entries that are
+ * applied in the iteration in which they arrive.
  */
 import { crc32 } from 'node:zlib';
 import { inSyncMember, membersOf, sameMember, type GroupMember } from '../../../../src/cluster/map/cluster-map.js';

@@ -1,7 +1,8 @@
 /**
- * I3 and I11: the cluster map changes by committed commands alone, the same on all nodes; a removal leaves k in sync; whoever is in
- * a new configuration was in the old one, a declared learner of it, or an heir. I17 and I18: a node has one place in a group, and a place that moves
- * leaves nobody out for a moment.
+ * Checks I3 and I11: the cluster map changes only through committed commands, identically on all nodes; a removal
+ * leaves k members in sync; and every member of a new configuration was a member or a declared learner of the old one,
+ * or is a successor. It also checks I17 and I18: a node has one shard position in a group, and moving a position never
+ * leaves it without a member.
  */
 import { ENTRY_KIND } from '../../../../src/base/entry-kind.js';
 import { applyMapCommand } from '../../../../src/cluster/map/apply-map-command.js';

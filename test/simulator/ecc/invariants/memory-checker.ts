@@ -1,6 +1,7 @@
 /**
- * Memory accounting, counted anew: what a table says of its segments is the sum over them, what the index names is what is live, and
- * the blocks of a node's pool are those of its segments and shards, so that none is lost and none is handed out twice.
+ * Checks memory accounting by recounting. A table's totals equal the sums over its segments, the index references
+ * exactly the live records, and the blocks of a node's pool are those of its segments and shards, so that no block
+ * leaks or is allocated twice.
  */
 import type { PartitionStore } from '../../../../src/store/segments/partition-store.js';
 import { IndexCursor } from '../../../../src/store/index/hash-index.js';

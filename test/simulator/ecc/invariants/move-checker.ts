@@ -1,6 +1,7 @@
 /**
- * I19: a place begins to move only where that makes something more even: the holders of its group over the zones or, with these as they are,
- * places over the nodes. So moves come to an end. Counted anew, from the map alone.
+ * Checks I19: a shard position starts to move only if that spreads the holders of its group more evenly over the zones
+ * or, with that spread unchanged, the positions more evenly over the nodes. Rebalancing therefore terminates. The check
+ * recomputes this from the map alone.
  */
 import type { NodeId } from '../../../../src/base/ids.js';
 import { shardCountsOf, type ShardCounts } from '../../../../src/cluster/placement/shard-counts.js';

@@ -1,6 +1,6 @@
 /**
- * I8: every parity shard is, byte for byte, the code of exactly the segments that it records; a missing one counts as zeros. One in which
- * a bit has been flipped is that but for this bit, until it is mended.
+ * Checks I8: every parity shard is, byte for byte, the encoding of exactly the segments that it records, where a
+ * missing segment counts as zeros. A shard with an injected bit flip may differ in that bit until it is repaired.
  */
 import type { ErasureCodec } from '../../../../src/erasure/erasure-codec.js';
 import type { ParityShards } from '../../../../src/replication/parity-shards.js';

@@ -1,6 +1,7 @@
 /**
- * I9: a primary frees the bytes of a segment that it releases, and its number, only when every member has applied the release. Sees
- * every primary after every turn of its node: a segment whose release has begun and that is gone was freed in that turn.
+ * Checks I9: a primary frees the bytes and the number of a released segment only after every member has applied the
+ * release. It inspects every primary after every event-loop iteration of its node. A segment whose release had begun
+ * and that is now gone was freed in that iteration.
  */
 import { inSyncMember, membersOf, sameMember } from '../../../../src/cluster/map/cluster-map.js';
 import { visitEntry } from '../../../../src/replication/entry-codec.js';

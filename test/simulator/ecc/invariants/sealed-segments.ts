@@ -1,6 +1,6 @@
 /**
- * What primaries have sealed, byte for byte: taken from their memory, or put together from their committed entries where a segment was
- * sealed, folded and dropped in one turn.
+ * Records the exact bytes of the segments that primaries have sealed. They are copied from the primary's memory, or
+ * reconstructed from its committed entries if a segment was sealed, folded and dropped within one event-loop iteration.
  */
 
 import { visitEntry } from '../../../../src/replication/entry-codec.js';

@@ -1,6 +1,7 @@
 /**
- * Whoever gives what it has of a stripe, learners included, holds a place of the group in the epoch that it names, and its segments are what
- * their checksums say. That parity shards are is for parity-checker.ts; that nobody counts on learners, for decodability-checker.ts.
+ * Checks that any node that serves its part of a stripe, including a learner, holds a shard position of the group in
+ * the epoch that it names, and that its segments match their checksums. parity-checker.ts verifies parity shards, and
+ * decodability-checker.ts verifies that no rebuild depends on learners.
  */
 import type { Group, GroupMember } from '../../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../../src/replication/messages.js';

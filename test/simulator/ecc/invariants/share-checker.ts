@@ -1,6 +1,7 @@
 /**
- * Every node that a cluster begins with has the same share: each position as often as any other (src/cluster/default-layout.ts). A place that is free goes to a
- * node that has none in the group (src/cluster/placement/position-assignment.ts).
+ * Checks that all founding nodes of a cluster get the same share, with each position equally often
+ * (src/cluster/default-layout.ts), and that a vacant shard position goes to a node that has none in the group
+ * (src/cluster/placement/position-assignment.ts).
  */
 import { shardCountsOf } from '../../../../src/cluster/placement/shard-counts.js';
 import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';

@@ -1,7 +1,7 @@
 /**
- * Equal applied index means equal state: the index, the segment table and the segments of a partition, and at parity holders the
- * contributions. I12 is part of it: a learner that has come in sync is compared like every other member, at every index for as
- * long as anybody learns in its group.
+ * Checks that an equal applied index implies equal state: a partition's index, segment table and segments, and on
+ * parity holders the contributions. This covers I12: a learner that has come in sync is compared like any other member,
+ * at every index for as long as its group has a learner.
  */
 import { hashOfPartition } from '../../../../src/store/snapshot/state-hash.js';
 import type { PartitionState } from '../../../../src/replication/partition-state.js';
