@@ -48,7 +48,7 @@ test.each([
   [['--mode', 'raft', '--nodes', '2'], /tolerates no failure/],
   [['--nodes', '4', '--k', '2', '--m', '2'], /k must be a majority/],
   [['--programs', '--only', 'kill'], /--only takes bullmq, celery, rq/],
-  [['--programs', '--jobs', '0'], /--jobs is a whole number/],
+  [['--programs', '--jobs', '0'], /--jobs is an integer/],
   [['--hours', '1'], /--hours/],
 ])('%j is refused with the reason', (args, reason) => {
   expect(parseArguments(args)).toMatch(reason);

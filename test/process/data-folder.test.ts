@@ -15,7 +15,7 @@ scene('a damaged data directory is named, with the way out', async (scene) => {
 
   const { exitCode, stderr } = await scene.cli(scene.startCommand('n1'));
   expect(exitCode, stderr).toBe(6);
-  expect(stderr).toMatch(/^error: data directory data-n1: .*; remove the directory so that this node rejoins/m);
+  expect(stderr).toMatch(/^error: data directory data-n1: .*; remove it so that this node rejoins/m);
   expect(stderr).not.toMatch(/^ {4}at /m);
 });
 

@@ -29,7 +29,7 @@ describe.sequential('the default layout', () => {
       expect(refused).toEqual({
         exitCode: 3,
         stdout: '',
-        stderr: `error: 1 of 3 nodes up, 2 needed; not up: n2, n3. Start one with the command that \`${DCACHE} cluster recover ${endpoints.slice(0, 2).join(' ')}\` shows\n`,
+        stderr: `error: 1 of 3 nodes up, 2 needed; down: n2, n3. Start one with the command that \`${DCACHE} cluster recover ${endpoints.slice(0, 2).join(' ')}\` shows\n`,
       });
       // Far from the deadline of the request, however busy the machine is.
       expect(performance.now() - startedAtMs).toBeLessThan(50_000);
@@ -150,7 +150,7 @@ describe.sequential('the default layout', () => {
       const again = ['node', 'start', '--mode', 'raft', '--id', 'n2', '--supervised'];
       const supervised = scene.spawn('n2 again', again);
       expect((await asked.ended).exitCode).toBe(0);
-      expect(asked.stdout).toContain('n2: is back');
+      expect(asked.stdout).toContain('n2: back in sync');
 
       const askedAgain = scene.spawn('restart again', ['cluster', 'restart', 'n2']);
       expect(await supervised.ended).toEqual({ exitCode: EXIT_RESTART, signal: null });

@@ -43,7 +43,7 @@ scene('another machine takes the place of a node only if it is told to replace i
 
   const refused = scene.spawn(lost, command);
   await refused.says(
-    `${lost} is registered at ${before}, and this node connects from ${now} with an empty data directory`,
+    `${lost} is registered at ${before}, but this node connects from ${now} with an empty data directory`,
   );
   await refused.says('start it with --replace');
   await refused.kill();

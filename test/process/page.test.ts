@@ -53,7 +53,7 @@ test.skipIf(BROWSER === undefined)(
       const client = scene.client();
       await setText(client, '<b>hot</b>', 'x');
       const cool = again(() => Promise.all(Array.from({ length: 500 }, () => client.get('<b>hot</b>'))));
-      await untilTold(scene, 'The key &lt;b&gt;hot&lt;/b&gt; gets');
+      await untilTold(scene, 'The hot key &lt;b&gt;hot&lt;/b&gt; receives');
       await cool();
 
       await scene.node('n5').kill();
