@@ -160,7 +160,7 @@ describe('cluster status', () => {
       '3 shard positions of n3 are unassigned: no other node has free memory for them under its --max-memory',
     );
     expect(told(3, 2)).toMatch(/^DEGRADED: cluster /);
-    expect(told(0, 1)).toMatch(/^cluster /);
+    expect(told(0, 1)).toMatch(/^DEGRADED: cluster /);
   });
 
   test('says how far a node is that refills', () => {

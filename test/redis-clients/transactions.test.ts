@@ -55,7 +55,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const large = ['MULTI', `SET {t}a ${half}`, `SET {t}b ${half}`, 'STRLEN {t}a', 'EXEC'];
     expect((await ask(...large)).at(-1)).toBe('*3 +OK +OK :614400');
     expect((await ask('DEL {t}a {t}b', 'WATCH {t}a', ...large)).at(-1)).toMatch(
-      /^-ERR the transaction has \d+ bytes, at most 1048576 are allowed; nothing is done$/,
+      /^-ERR the transaction has \d+ bytes, at most 1048576 are allowed; nothing was changed$/,
     );
     expect(await ask('EXISTS {t}a {t}b')).toEqual([':0']);
   });
