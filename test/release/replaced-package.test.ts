@@ -27,7 +27,8 @@ async function startInstalled(
   const installed = new Installation(join(scene.folder, 'lib/dcache'));
   await installed.install(source);
   const cluster = scene.spawn('cluster start', ['cluster', 'start'], {}, installed.program);
-  await cluster.says('The cluster is running.');
+  // This part of the startup message is the same in every release.
+  await cluster.says('Logs: ');
   await scene.client().mset(KEYS.map((key, i) => [key, VALUES[i] ?? '']));
   return { installed, cluster };
 }
