@@ -556,7 +556,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     if (this.router.requestsInFlight > 0) this.ticks.stir();
     this.pace?.onTick({ lateMs, isServing }, this.deps.scheduler.nowMs());
     this.groups?.tick();
-    // While somebody learns, a stream may break or become complete at any time, and the leader of the map waits for the news.
+    // During a resync, a stream may break or complete at any time, and the Raft leader is waiting for that report.
     if (this.hasLearner) this.report();
   }
 

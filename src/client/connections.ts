@@ -94,7 +94,7 @@ export class Connections {
   moveOn(failed: NodeClient): void {
     const { address } = failed;
     this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
-    if (this.sessions.get(address) !== failed) return; // somebody else has moved on already
+    if (this.sessions.get(address) !== failed) return; // another request has already replaced the session
     this.retire(failed);
     if (this.home === address) this.home = this.nextAfter(address);
   }

@@ -117,7 +117,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     method: 'POST',
     answer: ({ keys }, { question: { key }, authContext }) =>
       typeof key === 'string' && key !== ''
-        ? showKeys(authContext, (somebody) => keys?.find(somebody, key))
+        ? showKeys(authContext, (viewer) => keys?.find(viewer, key))
         : json(400, { error: 'specify a key, like {"key": "fruit"}' }),
   },
   '/keys.json': {
@@ -125,7 +125,7 @@ export const ROUTES: Readonly<Record<string, Route>> = {
     method: 'POST',
     answer: ({ keys }, { question: { prefix = '', from = 0 }, authContext }) =>
       typeof prefix === 'string' && typeof from === 'number' && Number.isSafeInteger(from) && from >= 0
-        ? showKeys(authContext, (somebody) => keys?.list(somebody, prefix, from))
+        ? showKeys(authContext, (viewer) => keys?.list(viewer, prefix, from))
         : json(400, { error: 'specify a prefix and a cursor, like {"prefix": "user:", "from": 0}' }),
   },
   '/metrics': {

@@ -383,7 +383,7 @@ export class ControlActor implements PeerHandler {
   // ------------------------------------------------------------------ time
 
   private onTicks(count: number, isAwake: boolean): void {
-    // Nobody could be served here: leadership goes to somebody who can.
+    // This node cannot serve clients, so it transfers leadership to one that can.
     const isStalled = this.mainWatchdog.hangs(this.deps.scheduler.nowMs()) || this.isLogOverdue;
     this.participant?.discovery.onTicks(count);
     if (isStalled) return this.pollDiscovery();

@@ -134,9 +134,9 @@ export async function startRedisServers(
   const ports = await freePorts(1 + replicas);
   const [primaryPort = 0] = ports;
   const processes = ports.map((port) => {
-    const door =
+    const listener =
       tls === undefined ? ['--port', String(port)] : ['--port', '0', '--tls-port', String(port), ...flagsOf(tls)];
-    const place = [...door, '--bind', '127.0.0.1', '--dir', folder];
+    const place = [...listener, '--bind', '127.0.0.1', '--dir', folder];
     const role = port === primaryPort ? ofPrimary : ['--replicaof', '127.0.0.1', String(primaryPort)];
     const command = [program, ...place, ...MEMORY_ONLY, ...role];
     return new NodeProcess(`redis on ${port}`, command, join(folder, `${port}.log`));

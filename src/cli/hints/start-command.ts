@@ -47,6 +47,6 @@ function folderOf({ pid, nodeId, mode }: NodeReport): string | undefined {
     const folder = resolve(readlinkSync(`/proc/${pid}/cwd`), given ?? defaultDataFolder(mode, nodeId));
     return basename(folder) === nodeId ? folder : undefined;
   } catch {
-    return undefined; // it has ended, or belongs to somebody else
+    return undefined; // the process has exited, or belongs to another user
   }
 }

@@ -108,10 +108,10 @@ export class LinkForwarder implements Forwarder {
   private maybeLink(clientAddress: string): void {
     const nowMs = this.scheduler.nowMs();
     if (nowMs < (this.pausedUntilMs.get(clientAddress) ?? 0)) return;
-    const door = this.endpointOf(clientAddress);
-    const address = parseAddress(door?.address ?? '');
-    if (door === undefined || address === undefined || this.closed) return;
-    const { introduction } = door;
+    const endpoint = this.endpointOf(clientAddress);
+    const address = parseAddress(endpoint?.address ?? '');
+    if (endpoint === undefined || address === undefined || this.closed) return;
+    const { introduction } = endpoint;
     for (const link of this.links.values()) if (link.lastUsedMs < nowMs - UNUSED_MS) link.close();
     const link = new RpcClient(address, {
       introduction,

@@ -163,7 +163,7 @@ export class RedisConnection implements Holder, SocketReader {
     const isHeldUp = !this.beginAll();
     this.isBeginning = false;
     if (isHeldUp) {
-      // Whether somebody who waits is still there is known by reading.
+      // Reading the socket detects whether a blocked client has disconnected.
       if (this.client.wait === undefined || this.parser.heldBytes > FREE_BYTES) this.socket.pause();
       return;
     }
