@@ -73,7 +73,7 @@ export class Admission {
     }
     memory.ask(bytes, nowMs);
     this.deps.onWaiting();
-    if (this.isFull(sinceMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
+    if (this.isFull(cost, sinceMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
     if (this.isImpatient(bytes, sinceMs, timeoutMs, nowMs))
       return this.refuse(bytes, 'and not enough memory was reclaimed in time');
     return cost;
@@ -88,7 +88,7 @@ export class Admission {
     if (this.hasSpaceFor(cost)) return false;
     this.deps.primary.memory.ask(cost.bytes, nowMs);
     this.deps.onWaiting();
-    return !this.isFull(sinceMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
+    return !this.isFull(cost, sinceMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
   }
 
   /** Records how much a write that may use the reserve has changed the partition's live bytes. */
@@ -110,13 +110,15 @@ export class Admission {
     return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none'));
   }
 
-  private isFull(sinceMs: number, nowMs: number): boolean {
+  private isFull({ grows }: WriteCost, sinceMs: number, nowMs: number): boolean {
     const { memory } = this.deps.primary;
     if (memory.pressure !== 'full') {
       this.hopefulAtMs = nowMs;
       return false;
     }
-    const isSettled = nowMs - Math.min(this.hopefulAtMs, sinceMs) >= SETTLING_MS;
+    // A write that does not grow lacks only a larger grant, which a full member still gives when it is asked. Reports
+    // from before the write, however fresh, say nothing about that.
+    const isSettled = nowMs - (grows ? Math.min(this.hopefulAtMs, sinceMs) : sinceMs) >= SETTLING_MS;
     return isSettled && memory.isKnownSince(nowMs - NEWS_MS);
   }
 

@@ -95,6 +95,16 @@ test('what makes the data no larger is let through under any pressure', () => {
   expect(admit(DELETE, LONG_MS)).toBe('now');
 });
 
+test('a consumer that needs a larger grant waits for it, although full members have just reported', () => {
+  const consumer: KeyWrite = { type: 'transaction', key: SET.key, unchanged: [], requests: [SET], mayUseReserve: true };
+  Object.assign(primary.memory, { allowanceBytes: 0, pressure: 'full', heardAtMs: 0, consumerReserveBytes: 1_000 });
+  expect([admit(SET, 0), admit(consumer, 0)]).toEqual(['STORE_FULL', 'wait']);
+  primary.memory.heardAtMs = 500;
+  expect(admit(consumer, 500)).toBe('STORE_FULL');
+  primary.memory.allowanceBytes = LARGEST_BYTES;
+  expect(admit(consumer, 10)).toBe('now');
+});
+
 test('a write that the cap could never hold is refused at once', () => {
   primary.memory.allowanceBytes = 0;
   expect(admit({ ...SET, value: new Uint8Array(2 * LARGEST_BYTES) }, 0)).toBe('STORE_FULL');
