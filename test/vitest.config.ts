@@ -8,6 +8,7 @@ const LONG = [
   'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
   'test/redis-clients/{bad-input,cluster-clients,consumers,databases,failover,load,lua-of-redis,sentinel-clients,transactions}.test.ts',
   'test/redis-clients/differential/differential.test.ts',
+  'test/redis-clients/matrix/matrix.test.ts',
   'test/redis/collections/{backlog,large-collections}.test.ts',
   'test/request-path/request-path.test.ts',
   'test/simulator/{many-seeds,minimize/minimize}.test.ts',

@@ -11,7 +11,7 @@ const UNORDERED: ReadonlyMap<string, number> = new Map([
 ]);
 const IDLE_TIME_COLUMN = 2;
 
-function parse(reply: string): Parsed {
+export function parse(reply: string): Parsed {
   let at = 0;
   const next = (): Parsed => {
     const end = reply.indexOf('\r\n', at);
@@ -27,7 +27,7 @@ function parse(reply: string): Parsed {
   return next();
 }
 
-function normalize(words: Words, reply: Parsed): Parsed {
+export function normalize(words: Words, reply: Parsed): Parsed {
   if (typeof reply === 'string') return reply;
   const command = effectiveCommand(words);
   const { sign, items } = reply;

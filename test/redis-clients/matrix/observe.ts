@@ -1,0 +1,212 @@
+/** Runs the matrix against one server, and records what a client can observe of each case. */
+import { expect } from 'vitest';
+import { decodeReply, scalarsOf } from '../../support/redis-replies.js';
+import { RedisSocket } from '../../support/redis-socket.js';
+import { until } from '../../support/until.js';
+import { normalize, parse, type Parsed } from '../differential/comparable-replies.js';
+import type { Words } from '../differential/workload.js';
+import type { Case, Row } from './cases.js';
+import { SCRIPT } from './rows.js';
+
+/**
+ * `events` is the sequence of keyspace events without `new`, and `new` lists the keys for which that event came.
+ * `position of new` is the whole sequence. They are apart so that a known difference in one cannot hide another.
+ */
+export const ASPECTS = ['reply', 'contents', 'events', 'new', 'position of new'] as const;
+export type Aspect = (typeof ASPECTS)[number];
+export type Observation = Readonly<Record<Aspect, string>>;
+
+/** With this many connections the nodes batch their work, which saves most of their CPU time. */
+const CONCURRENT_ROWS = 100;
+/** Bounds the writes in flight, so that none reaches its deadline on a busy machine. */
+const SETUP_BATCH = 16;
+/** Fields of XINFO that depend on the clock or on the storage format. */
+const UNSPECIFIED_FIELDS: readonly Parsed[] = ['$idle', '$inactive', '$radix-tree-keys', '$radix-tree-nodes'];
+const READS: Readonly<Record<string, readonly string[]>> = {
+  '+string': ['GET K'],
+  '+hash': ['HGETALL K'],
+  '+set': ['SMEMBERS K'],
+  '+zset': ['ZRANGE K 0 -1 WITHSCORES'],
+  '+list': ['LRANGE K 0 -1'],
+  '+stream': ['XRANGE K - +'],
+};
+const GROUP_READS: readonly string[] = ['XINFO GROUPS K', 'XPENDING K g - + 9'];
+
+async function send(socket: RedisSocket, pipeline: readonly Words[]): Promise<Parsed[]> {
+  // One string for the whole pipeline costs far less CPU time than a buffer for each word.
+  const bulk = (word: string): string => `$${word.length}\r\n${word}\r\n`;
+  socket.send(
+    Buffer.from(pipeline.map((words) => `*${words.length}\r\n${words.map(bulk).join('')}`).join(''), 'latin1'),
+  );
+  const replies: Parsed[] = [];
+  while (replies.length < pipeline.length) replies.push(parse(await socket.reply()));
+  return replies;
+}
+
+function withoutUnspecifiedFields(reply: Parsed): Parsed {
+  if (typeof reply === 'string') return reply;
+  const items = reply.items.map((item, i) =>
+    UNSPECIFIED_FIELDS.includes(reply.items[i - 1] ?? '') ? '?' : withoutUnspecifiedFields(item),
+  );
+  return { sign: reply.sign, items };
+}
+
+/** Removes from a reply what Redis does not specify. */
+function comparable(command: Words, reply: Parsed): Parsed {
+  const [name = ''] = command;
+  if (typeof reply === 'string') {
+    const isOpaque = ['TTL', 'PTTL', 'DUMP', 'MEMORY', 'OBJECT'].includes(name) && !/^.?-/.test(reply);
+    return isOpaque ? `${reply.charAt(0)}?` : reply;
+  }
+  if (name === 'XINFO') return withoutUnspecifiedFields(reply);
+  if (/^[HSZ]SCAN$/.test(name)) {
+    const [cursor = '', page = ''] = reply.items;
+    return { sign: reply.sign, items: [cursor, normalize([name === 'SSCAN' ? 'SMEMBERS' : 'HGETALL'], page)] };
+  }
+  return normalize(/^(SPOP|.RAND.*)$/.test(name) ? ['SMEMBERS'] : command, reply);
+}
+
+function show(reply: Parsed): string {
+  return typeof reply === 'string' ? reply : `${reply.sign}[${reply.items.map(show).join(' ')}]`;
+}
+
+/** Shows the replies to a case's pipeline. The command's own is the last, or the first result of EXEC. */
+function showReplies({ command }: Row, { pipeline, context }: Case, replies: readonly Parsed[]): string {
+  const last = replies.at(-1) ?? '';
+  const own =
+    pipeline.at(-1)?.[0] === 'EXEC' && typeof last !== 'string'
+      ? { sign: last.sign, items: last.items.map((item, i) => (i === 0 ? comparable(command, item) : item)) }
+      : comparable(command, last);
+  return [...(context === 'pipelined' ? [] : replies.slice(0, -1)), own].map(show).join(' ');
+}
+
+/** Collects keyspace events by the prefix of their keys. */
+class EventLog {
+  private readonly events = new Map<string, string[]>();
+  private readonly sentinels = new Map<string, () => void>();
+  /** Rejects when the subscriber's connection ends. */
+  private readonly reading: Promise<never>;
+
+  constructor(subscriber: RedisSocket) {
+    this.reading = this.read(subscriber);
+    this.reading.catch(() => undefined);
+  }
+
+  /** Resolves once the earlier events of a slot have arrived. They are published in order, so a sentinel follows them. */
+  async catchUp(socket: RedisSocket, tag: string): Promise<void> {
+    const key = `${tag}sentinel:S`;
+    const arrived = new Promise<void>((resolve) => this.sentinels.set(key, resolve));
+    expect(await socket.ask('SET', key, '')).toBe('+OK\r\n');
+    await Promise.race([arrived, this.reading]);
+  }
+
+  take(prefix: string): readonly string[] {
+    const events = this.events.get(prefix) ?? [];
+    this.events.delete(prefix);
+    return events;
+  }
+
+  private async read(subscriber: RedisSocket): Promise<never> {
+    for (;;) {
+      const [, , channel, event] = scalarsOf(decodeReply(await subscriber.reply()));
+      const [, database, prefix = '', letter] = /^__keyspace@(\d+)__:(.*)(.)$/.exec(String(channel)) ?? [];
+      if (event === 'set') this.sentinels.get(`${prefix}${letter}`)?.();
+      const shown = `${event} ${letter}${database === '0' ? '' : `@${database}`}`;
+      this.events.set(prefix, [...(this.events.get(prefix) ?? []), shown]);
+    }
+  }
+}
+
+/** Returns the type, the contents and the presence of a TTL for each key. */
+async function inspect(socket: RedisSocket, row: Row, keys: readonly string[]): Promise<readonly string[]> {
+  const types = await send(
+    socket,
+    keys.map((key) => ['TYPE', key]),
+  );
+  const reads = keys.map((key, i): readonly Words[] => {
+    const type = show(types[i] ?? '');
+    const ofGroups = type === '+stream' && row.text.includes('GROUP') ? GROUP_READS : [];
+    const lines = type === '+none' ? [] : ['PTTL K', ...(READS[type] ?? []), ...ofGroups];
+    return lines.map((line) => line.split(' ').map((word) => (word === 'K' ? key : word)));
+  });
+  const replies = await send(socket, reads.flat());
+  return reads.map((commands, i) =>
+    [types[i] ?? '', ...commands.map((words) => comparable(words, replies.shift() ?? ''))].map(show).join(' '),
+  );
+}
+
+async function observeRow(socket: RedisSocket, log: EventLog, row: Row): Promise<readonly Observation[]> {
+  const { cases, tag, command } = row;
+  const setup = cases.flatMap((each) => each.setup);
+  while (setup.length > 0) await send(socket, setup.splice(0, SETUP_BATCH));
+  await log.catchUp(socket, tag);
+  for (const { prefix } of cases) log.take(prefix);
+
+  const replies: string[] = [];
+  for (const each of cases) replies.push(showReplies(row, each, await send(socket, each.pipeline)));
+
+  // The reads come before the sentinel, because they make Redis delete a key whose expiry time has passed.
+  const keys = (letter: string): readonly string[] => cases.map(({ prefix }) => prefix + letter);
+  const contents = [await inspect(socket, row, keys('K'))];
+  if (command.includes('O')) contents.push(await inspect(socket, row, keys('O')));
+  if (command[0] === 'MOVE' || command.includes('DB')) {
+    await socket.ask('SELECT', '1');
+    contents.push(await inspect(socket, row, keys('K')));
+  }
+  await log.catchUp(socket, tag);
+  return cases.map(({ prefix }, i) => {
+    const events = log.take(prefix);
+    const created = events.filter((event) => event.startsWith('new '));
+    return {
+      reply: replies[i] ?? '',
+      contents: contents.map((column) => column[i]).join(', '),
+      events: events.filter((event) => !created.includes(event)).join(', '),
+      new: created.toSorted().join(', '),
+      'position of new': events.join(', '),
+    };
+  });
+}
+
+/** Enables keyspace events and waits until every node publishes them. */
+async function subscribe(subscriber: RedisSocket, addresses: readonly string[]): Promise<void> {
+  expect(await subscriber.ask('CONFIG', 'SET', 'notify-keyspace-events', 'KAn')).toBe('+OK\r\n');
+  for (const address of addresses) {
+    const socket = await RedisSocket.open(address);
+    try {
+      await socket.ask('SCRIPT', 'LOAD', SCRIPT);
+      await until(`${address} publishes keyspace events`, async () =>
+        (await socket.ask('CONFIG', 'GET', 'notify-keyspace-events')).includes('K'),
+      );
+    } finally {
+      socket.close();
+    }
+  }
+  await subscriber.ask('PSUBSCRIBE', '__keyspace@*');
+}
+
+/**
+ * Returns an observation for each case of each row.
+ * @param addresses The Redis ports of all nodes, over which the rows are spread.
+ */
+export async function observe(
+  addresses: readonly string[],
+  rows: readonly Row[],
+): Promise<ReadonlyMap<Row, readonly Observation[]>> {
+  const observations = new Map<Row, readonly Observation[]>();
+  const subscriber = await RedisSocket.open(addresses[0] ?? '');
+  try {
+    await subscribe(subscriber, addresses);
+    const log = new EventLog(subscriber);
+    const queue = rows.entries();
+    const work = async (): Promise<void> => {
+      for (const [i, row] of queue) {
+        const socket = await RedisSocket.open(addresses[i % addresses.length] ?? '');
+        observations.set(row, await observeRow(socket, log, row).finally(() => socket.close()));
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENT_ROWS }, work));
+    return observations;
+  } finally {
+    subscriber.close();
+  }
+}
