@@ -2,9 +2,9 @@
  * The direction of imports (docs/internals/architecture.md):
  * base <- pure modules <- inner modules <- outer modules <- node <- cli; client and bench stand beside node.
  */
-const pure = 'raft|erasure|compression|order|store|cluster|replication|recovery';
+const pure = 'raft|erasure|compression|order|store|cluster|replication|recovery|compat/features|compat/cluster';
 /** They reach the world through ports only, so that the simulator runs them. */
-const inner = `base|${pure}|actors|service|reports`;
+const inner = `base|${pure}|actors|service|reports|compat`;
 const outer = 'redis|grpc|http|links|lua|security|disk|threads|metrics|system';
 
 /** Everything that a module may import from src/, itself included. Pure modules name their pure neighbours one by one. */
@@ -15,12 +15,15 @@ const mayImport = {
   compression: 'base|compression',
   order: 'base|order',
   store: 'base|store|erasure|compression',
-  cluster: 'base|cluster|raft',
+  cluster: 'base|cluster|raft|compat/features|compat/cluster',
+  'compat/features': 'base',
+  'compat/cluster': 'base|cluster|compat/features|compat/cluster',
   replication: 'base|replication|store|erasure|cluster|compression',
   recovery: 'base|recovery|cluster|store|erasure',
   actors: inner,
   service: inner,
   reports: inner,
+  compat: inner,
   lua: 'base|lua',
   system: `${inner}|system`,
   metrics: `${inner}|metrics`,
@@ -37,6 +40,9 @@ const mayImport = {
   page: 'base|reports|bench|page',
   cli: `${inner}|${outer}|node|client|bench|cli`,
 };
+
+/** A module is a folder or a single file. */
+const within = (modules) => `^src/(${modules})(/|\\.ts$)`;
 
 module.exports = {
   forbidden: [
@@ -59,16 +65,16 @@ module.exports = {
       to: {},
     },
     ...Object.entries(mayImport).map(([folder, allowed]) => ({
-      name: `direction-of-${folder}`,
+      name: `direction-of-${folder.replace('/', '-')}`,
       severity: 'error',
-      from: { path: `^src/${folder}/` },
-      to: { path: '^src/', pathNot: `^src/(${allowed})/` },
+      from: { path: within(folder) },
+      to: { path: '^src/', pathNot: within(allowed) },
     })),
     {
       name: 'pure-modules-import-no-packages',
       severity: 'error',
       comment: 'base and the pure modules run anywhere, the simulator included: no node: modules and no packages.',
-      from: { path: `^src/(base|${pure})/` },
+      from: { path: within(`base|${pure}`) },
       to: { dependencyTypes: ['core', 'npm', 'npm-dev', 'npm-optional', 'npm-peer', 'npm-no-pkg', 'npm-unknown'] },
     },
     {

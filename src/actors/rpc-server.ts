@@ -9,30 +9,23 @@
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
-import {
-  COLLECTIONS_CLUSTER_VERSION,
-  DATABASES_CLUSTER_VERSION,
-  HASHES_CLUSTER_VERSION,
-  releaseOf,
-} from '../cluster/cluster-version.js';
+import { type Feature, type Features, featuresOf } from '../compat/features.js';
 import { slotOf } from '../cluster/slots.js';
+import { VersionGate } from '../compat/version-gate.js';
 import { Access, usersUnknown, type AuthContext } from '../service/access.js';
 import { Activity } from '../reports/activity/activity.js';
 import { RequestCounts } from '../reports/activity/request-counts.js';
-import { answerTo, type Ask, type KvAnswer } from '../service/ask.js';
-import { emulateWithOldRequests } from '../service/old-request-emulation.js';
+import { answerTo, type KvAnswer } from '../service/ask.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
 import type { TopologyUpdates } from '../service/topology.js';
-import { checkRequest, isOfVersion2 } from '../store/commands/commands.js';
+import { checkRequest } from '../store/commands/commands.js';
 import { type MarkedCounts, NONE_MARKED, sumOfCounts } from '../store/databases.js';
 import {
   type Caller,
   checkValueBytes,
   type GetReply,
   type GetRequest,
-  isAboutCollection,
-  isAboutHash,
   type KvRequest,
   requestBytes,
 } from '../store/requests.js';
@@ -67,14 +60,6 @@ const SHORTAGE_PATIENCE_MS = 1_000;
 const SLOWEST_BYTES_A_MS = 2 * 1024;
 
 const FLUSH_PATIENCE_MS = 60_000;
-/** How long to wait for the cluster version to rise. A new cluster reaches the newest version sooner than this. */
-const RISING_MS = 2_000;
-
-/** Returns the cluster version that the request requires. */
-function versionFor(request: KvRequest): number {
-  if (isAboutCollection(request)) return COLLECTIONS_CLUSTER_VERSION;
-  return isAboutHash(request) || isScripted(request) ? HASHES_CLUSTER_VERSION : 0;
-}
 
 /** Returns the timeout for a client that specifies none. It is longer for requests that involve more work. */
 function patienceWith(request: KvRequest): number {
@@ -139,13 +124,6 @@ export interface KeyCounts {
 
 type ScanRequest = Extract<KvRequest, { type: 'scan' }>;
 
-/** Returns the equivalent request for a cluster that does not support hashes yet, or undefined if there is none. */
-function withoutHashes(request: KvRequest): KvRequest | undefined {
-  if (request.type !== 'scan') return undefined;
-  const { withHashes: _none, ...known } = request;
-  return known;
-}
-
 export class RpcServer {
   readonly topology: TopologyUpdates;
   readonly counts: RequestCounts;
@@ -160,8 +138,10 @@ export class RpcServer {
    */
   publishedVersion = 0;
   private readonly outcomes = new Outcomes(this);
-  /** Whether the cluster supports every request type. Versions only rise, so it is not checked again once true. */
-  private knowsAll = false;
+  private readonly gate: VersionGate = new VersionGate({
+    features: () => this.features,
+    refuses: (authContext, request, caller) => this.refuses(authContext, request, caller),
+  });
 
   constructor(plane: KvPlane, topology: TopologyUpdates, metrics: Metrics, access = new Access()) {
     this.plane = plane;
@@ -241,9 +221,9 @@ export class RpcServer {
       return this.onceUsersAreKnown(again, caller, requestTimeout(timeoutMs), 0);
     }
     // Who forwards it has seen that the cluster knows it.
-    if (!forwarded && !this.knowsAll && this.isTooNew(request)) {
+    if (!forwarded && !this.gate.isOpen && this.gate.isTooNew(request)) {
       const again = (known: KvRequest): void => this.ask(authContext, known, timeoutMs, forwarded, caller);
-      return this.inOlderCluster(authContext, request, caller, again, (part) =>
+      return this.gate.divert(authContext, request, caller, again, (part) =>
         this.execute(authContext, part, timeoutMs, false),
       );
     }
@@ -270,11 +250,9 @@ export class RpcServer {
       const again = (): void => this.submitWithRetry(authContext, request, caller);
       return this.onceUsersAreKnown(again, caller, patienceWith(request), SHORTAGE_PATIENCE_MS);
     }
-    if (!this.knowsAll && this.isTooNew(request)) {
+    if (!this.gate.isOpen && this.gate.isTooNew(request)) {
       const again = (known: KvRequest): void => this.submitWithRetry(authContext, known, caller);
-      return this.inOlderCluster(authContext, request, caller, again, (part) =>
-        this.executeWithRetry(authContext, part),
-      );
+      return this.gate.divert(authContext, request, caller, again, (part) => this.executeWithRetry(authContext, part));
     }
     if (this.refuses(authContext, request, caller)) return;
     const asked = this.outcomes.begin(request, caller, authContext.address, FIRST_PAUSE_MS);
@@ -331,14 +309,24 @@ export class RpcServer {
     return { keys, marked };
   }
 
+  /** The features that all nodes support. */
+  get features(): Features {
+    return featuresOf(this.clusterVersion);
+  }
+
+  /** Resolves when the cluster has the feature, or will not have it soon. */
+  untilFeature(feature: Feature): Promise<void> {
+    return new Promise((resolve) => this.gate.onceEnabled(feature, () => resolve()));
+  }
+
   /** Whether all nodes support transactions. */
   get hasTransactions(): boolean {
-    return this.clusterVersion >= 2;
+    return this.features.transactions;
   }
 
   /** Whether all nodes support databases other than 0. */
   get hasDatabases(): boolean {
-    return this.clusterVersion >= DATABASES_CLUSTER_VERSION;
+    return this.features.databases;
   }
 
   /** Returns whether all nodes support the formats of that cluster version. */
@@ -348,7 +336,7 @@ export class RpcServer {
 
   /** Resolves when `hasDatabases` holds, or will not hold soon. */
   untilDatabases(): Promise<void> {
-    return new Promise((resolve) => this.onceVersion(DATABASES_CLUSTER_VERSION, () => resolve()));
+    return this.untilFeature('databases');
   }
 
   /**
@@ -371,62 +359,6 @@ export class RpcServer {
   /** The cluster version that this node has applied (cluster/cluster-version.ts). */
   private get clusterVersion(): number {
     return Math.max(this.publishedVersion, this.plane.currentView?.clusterVersion ?? 0);
-  }
-
-  private isTooNew(request: KvRequest): boolean {
-    const { clusterVersion } = this;
-    this.knowsAll = clusterVersion >= COLLECTIONS_CLUSTER_VERSION;
-    return versionFor(request) > clusterVersion || (clusterVersion < 2 && isOfVersion2(request));
-  }
-
-  /**
-   * @param again Resubmits the request.
-   * @param ask Executes each of the equivalent requests of the first release.
-   */
-  private inOlderCluster(
-    authContext: AuthContext,
-    request: KvRequest,
-    caller: Caller<KvAnswer>,
-    again: (known: KvRequest) => void,
-    ask: Ask,
-  ): void {
-    if (versionFor(request) <= this.clusterVersion) return this.asOldRequests(authContext, request, caller, ask);
-    const known = withoutHashes(request);
-    if (known !== undefined) again(known);
-    else this.onceRisen(request, caller, () => again(request));
-  }
-
-  /**
-   * Submits the request once the cluster supports hashes and scripts. A new cluster does so within moments; if some
-   * nodes are too old, the request is rejected.
-   */
-  private onceRisen(request: KvRequest, caller: Caller<KvAnswer>, ask: () => void): void {
-    const needed = versionFor(request);
-    this.onceVersion(needed, (hasRisen) => {
-      if (hasRisen) return ask();
-      const what = isScripted(request) ? 'scripts' : needed === HASHES_CLUSTER_VERSION ? 'hashes' : 'collections';
-      const told = `${what} need release ${releaseOf(needed)} on all nodes: dcache cluster status lists the older nodes`;
-      caller.onFailure(new DcacheError('INVALID_ARGUMENT', told));
-    });
-  }
-
-  /** Calls `then` once the cluster has reached the version, or after a short timeout. */
-  private onceVersion(version: number, then: (hasRisen: boolean) => void): void {
-    const startedAtMs = performance.now();
-    const look = (): void => {
-      const hasRisen = this.clusterVersion >= version;
-      if (hasRisen || performance.now() - startedAtMs >= RISING_MS) then(hasRisen);
-      else setTimeout(look, LONGEST_PAUSE_MS);
-    };
-    look();
-  }
-
-  private asOldRequests(authContext: AuthContext, request: KvRequest, caller: Caller<KvAnswer>, ask: Ask): void {
-    if (this.refuses(authContext, request, caller)) return;
-    emulateWithOldRequests(ask, request, Date.now).then(
-      (answer) => caller.onReply(answer),
-      (error: unknown) => caller.onFailure(asDcacheError(error)),
-    );
   }
 
   /** @param shortageMs How much of `timeoutMs` to wait while too few nodes are up. */

@@ -21,7 +21,7 @@ import {
   type GroupMember,
   type PartitionName,
 } from '../cluster/map/cluster-map.js';
-import { RESUME_CLUSTER_VERSION } from '../cluster/cluster-version.js';
+import { featuresOf } from '../compat/features.js';
 import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
 import { shardCountsOf } from '../cluster/placement/shard-counts.js';
 import type { ClusterView } from '../cluster/view.js';
@@ -497,7 +497,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         const clusterId = this.currentView?.clusterId;
         return clusterId === undefined ? undefined : { clusterId, mapIndex: this.newestIndex };
       },
-      isTold: () => (this.currentView?.clusterVersion ?? 0) >= RESUME_CLUSTER_VERSION,
+      isTold: () => featuresOf(this.currentView?.clusterVersion).resume,
       isUpToDate: () => this.restoredImages.isSettled && this.lease.leftMs > 0,
       isDecided: (group) => !this.restoredImages.isOpen(group),
       heldBytes: () => this.memory?.heldBytes ?? 0,

@@ -7,11 +7,12 @@
  * never falls. From then on, a release that does not support it is refused, both as a peer and on the data directories.
  */
 import type { NodeId } from '../base/ids.js';
+import { FEATURE_VERSIONS } from '../compat/features.js';
 
 /**
  * The features that each cluster version enables. Once a version has been released, any new format belongs to a new
  * version. Readers of old formats stay, for data directories and messages alike, because a cluster of any release can
- * be upgraded directly to this one.
+ * be upgraded directly to this one. Code tests for a feature through compat/features.ts.
  */
 export const CLUSTER_VERSIONS = [
   { version: 1, release: '0.1.0', switchesOn: 'the formats of the first release' },
@@ -63,59 +64,15 @@ export interface ClusterVersion {
 }
 
 export const FIRST_CLUSTER_VERSION = 1;
-/**
- * From this version on, every node budgets for the shard positions that it actually holds, and reports how many it has
- * capacity for.
- */
-export const PLACEMENT_CLUSTER_VERSION = 2;
-/**
- * Nodes that support this version accept control links (grpc/peer/control-link.ts), whatever the cluster's version is.
- */
-export const CONTROL_LINKS_CLUSTER_VERSION = 5;
-/** From this version on, keys may hold hashes. */
-export const HASHES_CLUSTER_VERSION = 3;
-/**
- * From this version on, an entry header may state which value versions have been flushed (replication/entry-codec.ts).
- */
-export const FLUSH_CLUSTER_VERSION = 4;
-/**
- * From this version on, keys may hold collections other than hashes (store/collection.ts), and all collections may have
- * any size (store/hashes/).
- */
-export const COLLECTIONS_CLUSTER_VERSION = 5;
-/**
- * From this version on, replicas in raft mode may be instructed to keep large values that are in use
- * (store/reclaim/memory-cap.ts).
- */
-export const KEEPS_LARGE_CLUSTER_VERSION = 4;
-/** From this version on, keys may carry a database marker (store/databases.ts). */
-export const DATABASES_CLUSTER_VERSION = 5;
-/**
- * From this version on, the member list may specify which keyspace events are published, and users may have their own
- * channels.
- */
-export const CHANNELS_CLUSTER_VERSION = 5;
-/** From this version on, a process may resume the incarnation of a stopped one (resume-plan.ts). */
-export const RESUME_CLUSTER_VERSION = 5;
-/**
- * From this version on, Appends for several partitions share one message, and so do their replies
- * (replication/batch-codec.ts).
- */
-export const BATCHED_APPENDS_CLUSTER_VERSION = 6;
-/** From here on entries and snapshots may carry a clock offset (store/log/log-clock.ts). */
-export const CLOCK_OFFSET_CLUSTER_VERSION = 7;
-/**
- * From this version on, consumer groups are indexed, programs may have a delivery limit, and logged transactions may
- * use the memory reserve.
- */
-export const CONSUMERS_CLUSTER_VERSION = 7;
-/** From here on a script may declare keys that are empty or too long to be stored. */
-export const UNSTORABLE_KEYS_CLUSTER_VERSION = 7;
-/** From this version on, a transaction's command list may contain scripts. */
-export const LISTED_SCRIPTS_CLUSTER_VERSION = 7;
-/** From here on the map lists former members, whose images stay valid until their group is written to (former-members.ts). */
-export const FORMER_MEMBERS_CLUSTER_VERSION = 7;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
+
+// These aliases remain for redis/ and actors/raft-mode/. New code uses `featuresOf`.
+export const COLLECTIONS_CLUSTER_VERSION: number = FEATURE_VERSIONS.collections;
+export const KEEPS_LARGE_CLUSTER_VERSION: number = FEATURE_VERSIONS.largeValueRetention;
+export const CLOCK_OFFSET_CLUSTER_VERSION: number = FEATURE_VERSIONS.clockOffset;
+export const CONSUMERS_CLUSTER_VERSION: number = FEATURE_VERSIONS.consumerIndexes;
+export const UNSTORABLE_KEYS_CLUSTER_VERSION: number = FEATURE_VERSIONS.unstorableKeys;
+export const LISTED_SCRIPTS_CLUSTER_VERSION: number = FEATURE_VERSIONS.scriptsInTransactions;
 
 export function releaseOf(clusterVersion: number): string {
   return CLUSTER_VERSIONS.find(({ version }) => version === clusterVersion)?.release ?? 'a later one';

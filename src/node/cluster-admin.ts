@@ -22,7 +22,8 @@ import {
 import { protectsNodes } from '../security/node-security.js';
 import { hashPassword } from '../security/passwords.js';
 import { DcacheError } from '../base/errors.js';
-import { CHANNELS_CLUSTER_VERSION, releaseOf, RESUME_CLUSTER_VERSION } from '../cluster/cluster-version.js';
+import { releaseOf } from '../cluster/cluster-version.js';
+import { type Feature, FEATURE_VERSIONS, featuresOf } from '../compat/features.js';
 import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
 import { reportLoss, type GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
@@ -117,7 +118,7 @@ export class NodeAdmin implements ClusterAdmin {
     }
     if (clusterId !== '' && clusterId !== own)
       throw new DcacheError('WRONG_CLUSTER', `${config.nodeId} belongs to another cluster`);
-    if (clusterId === '') this.requireVersion(RESUME_CLUSTER_VERSION, 'whole-cluster stops');
+    if (clusterId === '') this.requireFeature('resume', 'whole-cluster stops');
     const others = clusterId === '' ? members.filter(({ nodeId }) => nodeId !== config.nodeId) : [];
     const answers = await Promise.allSettled(
       others.map(({ clientAddress }) => stopCluster(clientAddress, own, RESTART_TIMEOUT_MS, dialer)),
@@ -135,7 +136,7 @@ export class NodeAdmin implements ClusterAdmin {
       );
     }
     if (!isPersist(persist)) throw new DcacheError('INVALID_ARGUMENT', `the setting must be ${PERSIST_CHOICE}`);
-    this.requireVersion(RESUME_CLUSTER_VERSION, 'persistence settings');
+    this.requireFeature('resume', 'persistence settings');
     await this.atLeader(
       (control) => control.setPersist(persist),
       (address) => setPersist(address, persist, CHANGE_TIMEOUT_MS, this.deps.dialer),
@@ -169,7 +170,7 @@ export class NodeAdmin implements ClusterAdmin {
       const way = 'start all nodes with --cluster-secret-file, or with certificates';
       throw new DcacheError('INVALID_ARGUMENT', `${why}: ${way}`);
     }
-    if (setting.channels !== undefined) this.requireVersion(CHANNELS_CLUSTER_VERSION, 'channel permissions');
+    if (setting.channels !== undefined) this.requireFeature('channelPermissions', 'channel permissions');
     await this.atLeaderWithUsers(
       async (control) => control.changeUser(await withHash(setting)),
       (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.deps.dialer),
@@ -192,7 +193,7 @@ export class NodeAdmin implements ClusterAdmin {
 
   /** @param there Sends the request to the leader, if that is another node. */
   async setKeyEvents(letters: string, there: (clientAddress: string) => Promise<void>): Promise<void> {
-    this.requireVersion(CHANNELS_CLUSTER_VERSION, 'keyspace notifications');
+    this.requireFeature('keyspaceEvents', 'keyspace notifications');
     await this.atLeader((control) => control.setKeyEvents(letters), there);
   }
 
@@ -204,9 +205,9 @@ export class NodeAdmin implements ClusterAdmin {
     return this.deps.plane.scrub();
   }
 
-  private requireVersion(version: number, what: string): void {
-    if ((this.deps.plane.currentView?.clusterVersion ?? 0) >= version) return;
-    const needed = `${what} need release ${releaseOf(version)} on all nodes`;
+  private requireFeature(feature: Feature, what: string): void {
+    if (featuresOf(this.deps.plane.currentView?.clusterVersion)[feature]) return;
+    const needed = `${what} need release ${releaseOf(FEATURE_VERSIONS[feature])} on all nodes`;
     throw new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
   }
 

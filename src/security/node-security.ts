@@ -8,6 +8,7 @@
 import type { ConnectionOptions, DetailedPeerCertificate, PeerCertificate, SecureContextOptions } from 'node:tls';
 import type { Logger } from '../base/log.js';
 import { DcacheError } from '../base/errors.js';
+import { featuresOf } from '../compat/features.js';
 import { Certificates, certificatesIn, readCertificates, type CertificateFiles } from './certificates.js';
 import { readClusterSecret } from './cluster-secret.js';
 import { PLAIN, TlsDialer, withSecret, type Dialer } from './dialer.js';
@@ -70,9 +71,6 @@ export function protect(options: SecurityOptions | undefined, deps: SecurityDeps
   return options === undefined ? UNPROTECTED : new NodeSecurity(options, deps);
 }
 
-/** The cluster version from which every node supports TLS (cluster/cluster-version.ts). */
-const TLS_SINCE = 2;
-
 /** Describes the protocol of a port. */
 export interface PortProtocol {
   /** The protocol's ALPN names, or none if it has no such name. */
@@ -101,7 +99,7 @@ export class NodeSecurity {
     if (nodes.by === 'certificate' && !nodes.hasOwnAuthority) checkUnit(nodes.files);
     this.ofNodes = nodes.by === 'certificate' ? new Certificates(nodes.files, logger) : undefined;
     this.ofClients = clients && new Certificates(clients, logger);
-    this.dialer = new TlsDialer(() => this.dialing, takesPlain ? () => clusterVersion() >= TLS_SINCE : undefined);
+    this.dialer = new TlsDialer(() => this.dialing, takesPlain ? () => featuresOf(clusterVersion()).tls : undefined);
   }
 
   /** Returns the guard for a port that only nodes connect to. */

@@ -3,7 +3,7 @@
  * user's permissions.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { DATABASES_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { FEATURE_VERSIONS } from '../../src/compat/features.js';
 import { Access } from '../../src/service/access.js';
 import { databaseOf, nameOf } from '../../src/store/databases.js';
 import { isWrite, type KvRequest } from '../../src/store/requests.js';
@@ -31,7 +31,7 @@ afterEach(() => port.close());
 const ask = async (line: string): Promise<string> => (await client.ask(...line.split(' '))).trimEnd();
 
 test('while nodes of earlier releases are there, all keys are in database 0', async () => {
-  port.cache.clusterVersion = DATABASES_CLUSTER_VERSION - 1;
+  port.cache.clusterVersion = FEATURE_VERSIONS.databases - 1;
   expect(await ask('SELECT 1')).toMatch(
     /^-ERR databases other than 0 need release 0\.3\.0 on all nodes: dcache cluster/,
   );
@@ -40,7 +40,7 @@ test('while nodes of earlier releases are there, all keys are in database 0', as
   for (const line of ['MULTI', 'SELECT 2', 'SET a 1', 'EXEC', 'FLUSHDB', 'FLUSHALL']) await ask(line);
   expect(asked).toMatchObject([{ type: 'set', key: Buffer.from('a') }, { type: 'flush' }, { type: 'flush' }]);
   expect(asked.every((request) => !('database' in request))).toBe(true);
-  port.cache.clusterVersion = DATABASES_CLUSTER_VERSION;
+  port.cache.clusterVersion = FEATURE_VERSIONS.databases;
   expect(await ask('SELECT 1')).toBe('+OK');
 });
 

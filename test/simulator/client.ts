@@ -7,7 +7,7 @@ import { FirstCluster } from '../../src/grpc/cluster-bond.js';
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import { CLOCK_OFFSET_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { featuresOf } from '../../src/compat/features.js';
 import type { Ask } from '../../src/service/ask.js';
 import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
@@ -144,7 +144,7 @@ export class SimClient {
     const { expiry, time, nodes, reach } = this.world;
     // A cluster that was founded only after the healing logs no clock offsets until its version has risen.
     const isTooOld = ({ life }: SimNode): boolean =>
-      life?.view?.role === 'leader' && life.view.clusterVersion < CLOCK_OFFSET_CLUSTER_VERSION;
+      life?.view?.role === 'leader' && !featuresOf(life.view.clusterVersion).clockOffset;
     while (nodes.some(isTooOld)) await this.pause(LONGEST_PAUSE_MS);
     // Few runs would otherwise end with a large offset in the log of this very key.
     if (this.words.chance(1, 2)) {

@@ -14,6 +14,7 @@ import {
 } from '../../cluster/dictionaries/dictionaries.js';
 import { encodeDictionaryCommand } from '../../cluster/dictionaries/dictionary-codec.js';
 import type { ClusterView } from '../../cluster/view.js';
+import { featuresOf } from '../../compat/features.js';
 import type { Trial, TrialJob } from '../../compression/dictionary-trial.js';
 import { ValuePacker } from '../../compression/value-packer.js';
 import type { LoggedWrite } from '../../store/log/logged-writes.js';
@@ -24,8 +25,6 @@ import type { Scheduler } from '../runtime/scheduler.js';
 import { DICTIONARY_TIMINGS, DictionaryMaker, type DictionaryTimings } from './dictionary-maker.js';
 import { type CompressionRules, NO_COMPRESSION, PackedWrites } from './packed-writes.js';
 
-/** The first cluster version in which all nodes support dictionaries. */
-const COMPRESSION_CLUSTER_VERSION = 2;
 /** The ticket of a proposal whose outcome no caller waits for. */
 const NO_TICKET = 0;
 
@@ -95,7 +94,7 @@ export class Compression {
       tryDictionary: (job) => options.tryDictionary(job),
       leads: () => {
         const now = view();
-        return now !== undefined && now.leader === now.raftId && now.clusterVersion >= COMPRESSION_CLUSTER_VERSION;
+        return now !== undefined && now.leader === now.raftId && featuresOf(now.clusterVersion).compression;
       },
       dictionaries: () => keeper.current,
       propose,

@@ -6,11 +6,7 @@
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/ids.js';
 import { departedMembers, type Group, type GroupMember } from '../../cluster/map/cluster-map.js';
-import {
-  CLOCK_OFFSET_CLUSTER_VERSION,
-  COLLECTIONS_CLUSTER_VERSION,
-  FLUSH_CLUSTER_VERSION,
-} from '../../cluster/cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import type { DataMessage, GroupPort, ShardRequest } from '../../replication/messages.js';
 import { Recovery } from '../recovery.js';
 import { PartitionClock } from '../../store/log/log-clock.js';
@@ -252,7 +248,7 @@ export class LocalGroup implements GroupPort {
     const clock = new PartitionClock(primary, {
       wallMs: this.deps.wallMs,
       monotonicMs: () => scheduler.nowMs(),
-      mayLogOffset: () => this.deps.clusterVersion() >= CLOCK_OFFSET_CLUSTER_VERSION,
+      mayLogOffset: () => featuresOf(this.deps.clusterVersion()).clockOffset,
     });
     logger.info({ group: this.id, position }, 'became primary of a partition');
     const store = this.replica.state(position)?.store;
@@ -266,8 +262,8 @@ export class LocalGroup implements GroupPort {
       pieceSizes,
       logger,
       clock,
-      deletesKeysAtomically: () => this.deps.clusterVersion() >= FLUSH_CLUSTER_VERSION,
-      knowsCollections: () => this.deps.clusterVersion() >= COLLECTIONS_CLUSTER_VERSION,
+      deletesKeysAtomically: () => featuresOf(this.deps.clusterVersion()).atomicFlush,
+      knowsCollections: () => featuresOf(this.deps.clusterVersion()).collections,
       repacking: this.deps.newRepacking(),
       pack: this.deps.pack,
       packValue: (key, value) => this.deps.packValue(key, value),

@@ -9,7 +9,7 @@ import {
   type Group,
   type GroupMember,
 } from '../../cluster/map/cluster-map.js';
-import { FORMER_MEMBERS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import type { GroupEpoch } from '../../cluster/leases/heartbeat.js';
 import { TransferWatch, type TransferReport } from '../../recovery/transfer-watch.js';
 import { type GroupImage, heldBytesOf } from '../../replication/group-image.js';
@@ -199,7 +199,7 @@ export class LocalGroups {
    * Without the list of former members (I36), the group falls back to writing a regular image, as earlier releases do.
    */
   private mustReplaceAdopted({ hasAdopted }: KeptGroup): boolean {
-    return hasAdopted && this.groupParts.clusterVersion() < FORMER_MEMBERS_CLUSTER_VERSION;
+    return hasAdopted && !featuresOf(this.groupParts.clusterVersion()).formerMembers;
   }
 
   /**

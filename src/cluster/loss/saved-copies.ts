@@ -13,7 +13,7 @@ import {
   shardPositionOf,
   sameMember,
 } from '../map/cluster-map.js';
-import { RESUME_CLUSTER_VERSION } from '../cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import type { SavedIncarnation, SavedLog } from '../leases/heartbeat.js';
 import { isAlive, isSucceededBy, isTakenOut, type Observations } from '../map/observations.js';
 
@@ -70,7 +70,7 @@ export function reportedCopyOf(
   member: GroupMember,
 ): SavedIncarnation | undefined {
   const { nodes, clusterVersion } = observed;
-  const resumes = clusterVersion < RESUME_CLUSTER_VERSION ? [] : (nodes.get(member.nodeId)?.heartbeat.resumes ?? []);
+  const resumes = featuresOf(clusterVersion).resume ? (nodes.get(member.nodeId)?.heartbeat.resumes ?? []) : [];
   return resumes.find((life) => life.group === id && life.incarnation === member.incarnation);
 }
 

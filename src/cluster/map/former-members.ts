@@ -14,7 +14,7 @@ import {
   inSyncMember,
   neededMembers,
 } from './cluster-map.js';
-import { FORMER_MEMBERS_CLUSTER_VERSION } from '../cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import type { Heartbeat } from '../leases/heartbeat.js';
 import type { MapCommand, Succession } from './map-commands.js';
 import { isSucceededBy, isTakenOut, lives, type Observations } from './observations.js';
@@ -24,7 +24,7 @@ import { isOnDisk, reportedCopyOf } from '../loss/saved-copies.js';
 export function planDeparture({ id, epoch }: Group, observed: Observations, member: GroupMember): MapCommand {
   const { nodes, removing, clusterVersion } = observed;
   const keepsCopy =
-    clusterVersion >= FORMER_MEMBERS_CLUSTER_VERSION &&
+    featuresOf(clusterVersion).formerMembers &&
     nodes.get(member.nodeId)?.heartbeat.keepsCopy === true &&
     !removing.has(member.nodeId);
   return { type: 'remove', group: id, epoch, member, ...(keepsCopy && { keepsCopy }) };
@@ -39,7 +39,7 @@ export function formerAfter(
   observed: Observations,
   successions: readonly Succession[],
 ): readonly GroupMember[] {
-  if (observed.clusterVersion < FORMER_MEMBERS_CLUSTER_VERSION) return [];
+  if (!featuresOf(observed.clusterVersion).formerMembers) return [];
   return group.holders.flatMap((nodeId) => {
     const listed = formerMember(group, nodeId) ?? [];
     const member = successions.find((succession) => succession.member.nodeId === nodeId)?.member;

@@ -11,7 +11,7 @@
  */
 import type { NodeId } from '../../base/ids.js';
 import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
-import { PLACEMENT_CLUSTER_VERSION } from '../cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import { sortedNodeIds } from '../default-layout.js';
 import type { MapCommand } from '../map/map-commands.js';
 import { isAlive, isQuiet, type Observations } from '../map/observations.js';
@@ -79,7 +79,7 @@ interface Move<G extends Placed> {
  * Plans the next move, or returns undefined if nothing should move now. Call it only while no group is about to change.
  */
 export function planMove(map: ClusterMap, observed: Observations): MapCommand | undefined {
-  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || isQuiet(observed)) return undefined;
+  if (!featuresOf(observed.clusterVersion).placementByCapacity || isQuiet(observed)) return undefined;
   const busy = busyNodes(map);
   const best = bestMove(map, observed, {
     mayLose: (nodeId) => isAlive(observed, nodeId) && !busy.has(nodeId),
@@ -121,7 +121,7 @@ export function withMovesMade(
   k: number,
   observed: Observations,
 ): readonly (readonly NodeId[])[] {
-  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION) return groups;
+  if (!featuresOf(observed.clusterVersion).placementByCapacity) return groups;
   let placed: readonly Placed[] = groups.map((holders, id) => ({ id, holders, joining: [] }));
   const who: Movers = {
     mayLose: () => true,
@@ -177,7 +177,7 @@ export interface Emptying {
  * includes all other nodes, or some member runs release 0.1.0.
  */
 export function planEmptying(map: ClusterMap, observed: Observations, nodeId: NodeId): Emptying | undefined {
-  if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION || !isAlive(observed, nodeId)) return undefined;
+  if (!featuresOf(observed.clusterVersion).placementByCapacity || !isAlive(observed, nodeId)) return undefined;
   const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
   const others = observed.members.filter((other) => other !== nodeId && mayTakeShards(observed, other));
   // Who takes another place there just now may not take this one yet, and is no reason to refuse.

@@ -10,6 +10,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { releaseOf } from '../cluster-version.js';
+import { FEATURE_VERSIONS, featuresOf } from '../../compat/features.js';
 
 /** The roles. Each includes the permissions of the ones before it. */
 export const ROLES = ['read', 'write', 'admin'] as const;
@@ -76,13 +77,10 @@ export interface UserChange {
   readonly password?: { readonly type: 'replace' | 'add'; readonly hash: PasswordHash } | { readonly type: 'none' };
 }
 
-/** The first cluster version whose log and snapshots can contain users. */
-const FIRST_VERSION_WITH_USERS = 2;
-
 /** Throws NOT_ENOUGH_NODES while any member may be running a release that does not support users. */
 export function requireUsers(clusterVersion: number): void {
-  if (clusterVersion >= FIRST_VERSION_WITH_USERS) return;
-  const release = releaseOf(FIRST_VERSION_WITH_USERS);
+  if (featuresOf(clusterVersion).users) return;
+  const release = releaseOf(FEATURE_VERSIONS.users);
   throw new DcacheError(
     'NOT_ENOUGH_NODES',
     `users require release ${release} or later on every node; \`dcache cluster status\` lists the older nodes`,

@@ -5,13 +5,14 @@
  * only gRPC. On any failure everything is closed and reopened after a growing backoff.
  */
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
-import { encodeControlMessage, isHeartbeatMessage, type ControlMessage } from '../../actors/control/control-message.js';
+import { isHeartbeatMessage, type ControlMessage } from '../../actors/control/control-message.js';
 import type { PeerAddress } from '../../actors/control/ports.js';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { CONTROL_LINKS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
+import { encodeControlMessage } from '../../compat/control-message-codec.js';
 import { encodePeerMessage } from '../../raft/message-codec.js';
 import type { PeerMessage } from '../../raft/messages.js';
 import type { Dialer } from '../../security/dialer.js';
@@ -63,8 +64,6 @@ interface Lanes {
 }
 
 const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [], controlMessages: [] };
-/** The cluster version from which heartbeats are encoded as protobuf. */
-const STRUCTURED_SINCE = 2;
 
 export class PeerLink {
   readonly peer: PeerAddress;
@@ -141,7 +140,7 @@ export class PeerLink {
     try {
       const other = await greetPeer(client, this.peer.controlAddress, this.listener.speaker(), HELLO_TIMEOUT_MS);
       this.checkIdentity(other);
-      const knowsLinks = other.newestVersion >= CONTROL_LINKS_CLUSTER_VERSION;
+      const knowsLinks = featuresOf(other.newestVersion).controlLinks;
       const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;
       if (this.closed || this.client !== client) return;
       this.lanes = links ?? this.openStreams(client);
@@ -276,7 +275,7 @@ class StreamLane implements Lane {
 
   /** Encodes the messages in a format that all nodes of the cluster can read. */
   private inForm(control: readonly ControlMessage[]): Pick<RaftMessages, 'control' | 'controlMessages'> {
-    return this.speaker().clusterVersion >= STRUCTURED_SINCE
+    return featuresOf(this.speaker().clusterVersion).protobufHeartbeats
       ? { control: [], controlMessages: control.map(writeControlMessage) }
       : { control: control.filter(isHeartbeatMessage).map(encodeControlMessage), controlMessages: [] };
   }

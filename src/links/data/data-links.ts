@@ -15,7 +15,8 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { GroupMember } from '../../cluster/map/cluster-map.js';
-import { NEWEST_CLUSTER_VERSION, BATCHED_APPENDS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { NEWEST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import { type DataMessage, isBulk } from '../../replication/messages.js';
 import { AcceptedSockets } from '../accepted-sockets.js';
@@ -302,7 +303,7 @@ class OutboundLink {
   private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
     if (this.connectedTo === undefined) return;
     const { buffers, record, clusterVersion } = this.deps;
-    const framing = { buffers, joinsPartitions: clusterVersion() >= BATCHED_APPENDS_CLUSTER_VERSION };
+    const framing = { buffers, joinsPartitions: featuresOf(clusterVersion()).batchedAppends };
     record.sent.messages.add(messages.length);
     if (sizeBytes < USUAL_BUFFER_LIMITS.smallestBytes) {
       const frame = frameOf(messages, sizeBytes, framing);

@@ -1,5 +1,5 @@
 /** Derives from the cluster report a node's shard positions in ecc mode, and which nodes would take them over. Pure. */
-import { PLACEMENT_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { featuresOf } from '../../compat/features.js';
 import { assignPositions, type GroupPositions } from '../../cluster/placement/position-assignment.js';
 import { shardPositionsHeld } from '../../cluster/placement/shard-counts.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
@@ -68,7 +68,7 @@ function placesOfGroups({ map }: ClusterReport): readonly GroupPositions<string>
 }
 
 function countsPlaces({ clusterVersion }: ClusterReport): boolean {
-  return clusterVersion >= PLACEMENT_CLUSTER_VERSION;
+  return featuresOf(clusterVersion).placementByCapacity;
 }
 
 /**

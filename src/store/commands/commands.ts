@@ -38,7 +38,7 @@ export function checkRequest(request: KvRequest): void {
   commandOf(request).check(request);
 }
 
-/** Returns whether the request must not be sent before the cluster has version 2 (service/old-request-emulation.ts). */
+/** Returns whether the request must not be sent before the cluster has version 2 (compat/old-request-emulation.ts). */
 export function isOfVersion2(request: KvRequest): boolean {
   return commandOf(request).isOfVersion2(request);
 }

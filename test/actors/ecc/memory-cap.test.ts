@@ -5,7 +5,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
-import { COLLECTIONS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
 import type { EvictionPolicy } from '../../../src/store/reclaim/memory-cap.js';
@@ -122,7 +122,7 @@ test('with lru, values are taken for ever, and what is read stays', async () => 
 
 test('with lru, collections without a time to live outlast strings, though nobody reads them', async () => {
   await start('lru', 16, 16, 16);
-  cluster.tellAll({ type: 'view', view: cluster.view({ clusterVersion: COLLECTIONS_CLUSTER_VERSION }) });
+  cluster.tellAll({ type: 'view', view: cluster.view({ clusterVersion: FEATURE_VERSIONS.collections }) });
   const tags = Array.from({ length: 20 }, (_, i) => {
     const fields = Array.from({ length: 1 + 10 * i }, (_, j) => ({ name: bytes(`${j}`), value: new Uint8Array(100) }));
     return { type: 'change-hash', key: bytes(`tag ${i}`), change: { type: 'set', fields } } as const;

@@ -9,7 +9,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import type { NodeId } from '../../../src/base/ids.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
-import { CLOCK_OFFSET_CLUSTER_VERSION, KEEPS_LARGE_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
 import { NO_DICTIONARIES } from '../../../src/cluster/dictionaries/dictionaries.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { ValuePacker } from '../../../src/compression/value-packer.js';
@@ -182,7 +182,7 @@ describe('a node that leads', () => {
     expect(await offsetOfNextBatch()).toBeUndefined();
     wallMs -= 60_000;
     expect(await offsetOfNextBatch()).toBeUndefined();
-    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: CLOCK_OFFSET_CLUSTER_VERSION } });
+    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.clockOffset } });
     expect(await offsetOfNextBatch()).toBe(60_000);
   });
 
@@ -297,7 +297,7 @@ describe('a node that leads', () => {
 
   test('has large values kept while they are in use as soon as every replica knows how', async () => {
     memoryRules = { maxBytes: 1_000_000, policy: 'lru' };
-    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: KEEPS_LARGE_CLUSTER_VERSION } });
+    router.onEvent({ type: 'view', view: { ...LEADING, clusterVersion: FEATURE_VERSIONS.largeValueRetention } });
     await scheduler.advance(200);
     const [proposal] = (await turn()).proposals;
     expect(decodeWriteBatch(proposal?.data ?? new Uint8Array()).memoryRules).toEqual({

@@ -4,13 +4,13 @@
  */
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { CONSUMERS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
 import { requestBytes } from '../../../src/store/requests.js';
 import { runs } from '../../support/effort.js';
 import { CommandsOnAStore } from './commands-on-a-store.js';
 
-const OLD_VERSION = CONSUMERS_CLUSTER_VERSION - 1;
+const OLD_VERSION = FEATURE_VERSIONS.consumerIndexes - 1;
 
 beforeEach(() => void vi.spyOn(Date, 'now').mockReturnValue(1_700_000_000_000));
 afterEach(() => void vi.restoreAllMocks());
@@ -45,7 +45,7 @@ test('an older cluster stores exactly what release 0.3.0 does, and goes on with 
     '72=030001140000000000000001000000000000000101660161140000000000000002000000000000000101660162140000000000000003000000000000000101660163',
     '73=000000000000000300000000000000010000000000000000000000000000000003',
   ]);
-  store.cache.clusterVersion = CONSUMERS_CLUSTER_VERSION;
+  store.cache.clusterVersion = FEATURE_VERSIONS.consumerIndexes;
   expect(store.line('xreadgroup group g ann streams s 0')).toContain('2-1');
   expect(store.line('xpending s g - + 9').replaceAll(/[*$]\d+ /g, '')).toBe('2-1 ann :0 :2 3-1 ben :0 :1');
 });
@@ -78,7 +78,7 @@ test('replies do not depend on when the cluster was upgraded, and a destroyed gr
       for (let i = 1; i <= ENTRIES; i++) compare(`xadd s ${i}-1 f v`);
       compare('xgroup create s g 0');
       for (const [i, line] of commands.entries()) {
-        if (i === upgradeAt) upgraded.cache.clusterVersion = CONSUMERS_CLUSTER_VERSION;
+        if (i === upgradeAt) upgraded.cache.clusterVersion = FEATURE_VERSIONS.consumerIndexes;
         compare(line);
       }
       compare('xinfo stream s full count 0');
@@ -92,7 +92,7 @@ test('replies do not depend on when the cluster was upgraded, and a destroyed gr
 });
 
 describe.each([
-  ['that was created indexed', CONSUMERS_CLUSTER_VERSION],
+  ['that was created indexed', FEATURE_VERSIONS.consumerIndexes],
   ['that an earlier release has filled', OLD_VERSION],
 ])('in a group with 5,000 pending entries and 1,000 consumers %s', (_, version) => {
   test('the commands of another consumer read and write a few pages', () => {
@@ -103,7 +103,7 @@ describe.each([
       redis.call('XREADGROUP', 'GROUP', 'g', string.rep('.', 60) .. i, 'STREAMS', KEYS[1], '>') end`;
     for (let i = 1; i <= 1_000; i += 10)
       expect(store.cache.run(fill, { keys: ['s'], args: [String(i)] })).toBe('$-1\r\n');
-    store.cache.clusterVersion = CONSUMERS_CLUSTER_VERSION;
+    store.cache.clusterVersion = FEATURE_VERSIONS.consumerIndexes;
     // Each of these moves some inline consumers to their own fields.
     for (let i = 0; i < 10; i++) store.line('xreadgroup group g new streams s >');
     store.line('xadd s 2000-1 f v');
@@ -132,7 +132,7 @@ describe.each([
 });
 
 test('an entry that was delivered while the clock was ahead can be listed and claimed after the correction', () => {
-  const store = storeAt(CONSUMERS_CLUSTER_VERSION);
+  const store = storeAt(FEATURE_VERSIONS.consumerIndexes);
   for (const line of ['xadd s 1-1 f a', 'xadd s 2-1 f b', 'xgroup create s g 0']) store.line(line);
   store.line('xreadgroup group g ann streams s >');
   vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 3_600_000);

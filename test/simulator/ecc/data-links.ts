@@ -18,7 +18,7 @@ import { ByteWriter } from '../../../src/base/byte-writer.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';
 import type { Prng } from '../../../src/base/prng.js';
 import { sameMember, type GroupMember } from '../../../src/cluster/map/cluster-map.js';
-import { BATCHED_APPENDS_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import { featuresOf } from '../../../src/compat/features.js';
 import { decodeMessageBatch, encodeMessageBatch } from '../../../src/replication/batch-codec.js';
 import { type DataMessage, isKept } from '../../../src/replication/messages.js';
 import type { SimThread } from '../thread.js';
@@ -225,7 +225,7 @@ export class SimDataLinks implements DataLinks {
     link.waiting = [];
     if (waiting.length === 0 || connection === undefined || link.remote === undefined) return;
     connection.send(
-      framed(waiting, this.deps.clusterVersion() >= BATCHED_APPENDS_CLUSTER_VERSION),
+      framed(waiting, featuresOf(this.deps.clusterVersion()).batchedAppends),
       waiting.map(withOwnEntries),
     );
   }

@@ -384,7 +384,7 @@ export const ECC_MUTATIONS = [
     name: 'groups-over-the-first-nodes-only',
     breaks: 'every founder has its share of a new cluster',
     file: 'src/cluster/placement/move-plan.ts',
-    find: 'if (observed.clusterVersion < PLACEMENT_CLUSTER_VERSION) return groups;',
+    find: 'if (!featuresOf(observed.clusterVersion).placementByCapacity) return groups;',
     put: 'if (groups.length > 0) return groups.map(() => groups[0] ?? []);',
   },
   {

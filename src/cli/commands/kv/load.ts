@@ -6,7 +6,7 @@ import { ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 import { encodingNamed } from '../../../node/text-encoding.js';
 import { startProgress } from '../../output/progress.js';
 import type { RecordBatch } from '../../records/record.js';
-import { DATABASES_CLUSTER_VERSION } from '../../../cluster/cluster-version.js';
+import { featuresOf } from '../../../compat/features.js';
 import { databaseOf } from '../../../store/databases.js';
 import { openRecords, readBatches } from '../../records/read-records.js';
 import { FORMATS, type RecordFormat, type Tell } from '../../records/fields.js';
@@ -129,7 +129,7 @@ async function* knownDatabases(batches: AsyncIterable<RecordBatch>, flags: Conne
   let isKnown = false;
   for await (const batch of batches) {
     if (!isKnown && batch.records.some(({ key }) => databaseOf(key) > 0)) {
-      isKnown = (await fetchReport(flags)).clusterVersion >= DATABASES_CLUSTER_VERSION;
+      isKnown = featuresOf((await fetchReport(flags)).clusterVersion).databases;
       if (!isKnown) throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${NOT_YET}`);
     }
     yield batch;

@@ -77,7 +77,7 @@ export interface RaftMessages {
   /** Raft messages, encoded by src/raft/message-codec.ts, which documents the format. */
   messages: Uint8Array[];
   /**
-   * In ecc mode, node heartbeats and their replies, encoded by src/cluster/leases/heartbeat-codec.ts. Used up to
+   * In ecc mode, node heartbeats and their replies, encoded by src/compat/cluster/heartbeat-codec.ts. Used up to
    * cluster version 1.
    */
   control: Uint8Array[];

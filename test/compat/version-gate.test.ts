@@ -1,6 +1,6 @@
 /** Tests requests that arrive before all nodes of a cluster support hashes or databases. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { DATABASES_CLUSTER_VERSION, HASHES_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { FEATURE_VERSIONS } from '../../src/compat/features.js';
 import { NODE_AUTH_CONTEXT } from '../../src/service/access.js';
 import type { KvRequest } from '../../src/store/requests.js';
 import { FakeCache } from '../support/fake-cache.js';
@@ -17,7 +17,7 @@ beforeEach(() => {
     asked.push(request);
     return Promise.resolve({ type: 'change-hash', count: 1, value: null, version: 1 });
   });
-  cache.clusterVersion = HASHES_CLUSTER_VERSION - 1;
+  cache.clusterVersion = FEATURE_VERSIONS.hashes - 1;
 });
 afterEach(() => {
   vi.useRealTimers();
@@ -37,21 +37,21 @@ test('a hash is refused, with what to do about it', async () => {
 test('databases are there as soon as all nodes know them, and nobody waits long for that', async () => {
   const { service } = cache;
   let isTold = false;
-  void service.untilDatabases().then(() => (isTold = true));
+  void service.untilFeature('databases').then(() => (isTold = true));
   await vi.advanceTimersByTimeAsync(500);
-  expect([isTold, service.hasDatabases]).toEqual([false, false]);
+  expect([isTold, service.features.databases]).toEqual([false, false]);
   await vi.runAllTimersAsync();
-  expect([isTold, service.hasDatabases]).toEqual([true, false]);
-  cache.clusterVersion = DATABASES_CLUSTER_VERSION;
-  await service.untilDatabases();
-  expect(service.hasDatabases).toBe(true);
+  expect([isTold, service.features.databases]).toEqual([true, false]);
+  cache.clusterVersion = FEATURE_VERSIONS.databases;
+  await service.untilFeature('databases');
+  expect(service.features.databases).toBe(true);
 });
 
 test('a new cluster, which knows them in a moment, takes it then', async () => {
   const answer = cache.service.executeWithRetry(NODE_AUTH_CONTEXT, HSET);
   await vi.advanceTimersByTimeAsync(500);
   expect(asked).toEqual([]);
-  cache.clusterVersion = HASHES_CLUSTER_VERSION;
+  cache.clusterVersion = FEATURE_VERSIONS.hashes;
   await vi.runAllTimersAsync();
   expect(await answer).toMatchObject({ count: 1 });
   expect(asked).toEqual([HSET]);

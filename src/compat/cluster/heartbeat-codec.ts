@@ -1,6 +1,6 @@
 /**
- * This module encodes the heartbeats and replies that control threads exchange. Integers are varints; a list is its
- * length followed by its items.
+ * This module encodes heartbeats and their replies for cluster version 1. Integers are varints; a list is its length
+ * followed by its items.
  *
  *   heartbeat := format(1 byte) nodeId incarnation sequence mapIndex (group epoch)* declaration* (group joinIndex)*
  *                (nodeId ageMs)* (group index)* freeBytes leaving(1 byte) answeredIn refillPaused(1 byte)
@@ -20,9 +20,9 @@ import {
   writeList,
   writeMember,
   writeNodeId,
-} from '../field-codec.js';
-import type { GroupEpoch, UnavailableGroup, Heartbeat, HeartbeatReply } from './heartbeat.js';
-import type { Declaration } from '../map/map-commands.js';
+} from '../../cluster/field-codec.js';
+import type { GroupEpoch, UnavailableGroup, Heartbeat, HeartbeatReply } from '../../cluster/leases/heartbeat.js';
+import type { Declaration } from '../../cluster/map/map-commands.js';
 
 const FORMAT = 1;
 

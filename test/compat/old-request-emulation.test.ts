@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { emulateWithOldRequests } from '../../src/service/old-request-emulation.js';
+import { emulateWithOldRequests } from '../../src/compat/old-request-emulation.js';
 import type { KvAnswer } from '../../src/service/ask.js';
 import type { Ask } from '../../src/service/ask.js';
 import { isOfVersion2 } from '../../src/store/commands/commands.js';

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeControlMessage, encodeControlMessage } from '../../../src/actors/control/control-message.js';
-import { MalformedBytes } from '../../../src/base/byte-reader.js';
-import { EMPTY_REPORT } from '../../../src/cluster/leases/heartbeat.js';
-import { life } from '../../cluster/some-maps.js';
+import { decodeControlMessage, encodeControlMessage } from '../../src/compat/control-message-codec.js';
+import { MalformedBytes } from '../../src/base/byte-reader.js';
+import { EMPTY_REPORT } from '../../src/cluster/leases/heartbeat.js';
+import { life } from '../cluster/some-maps.js';
 
 const heartbeat = {
   ...EMPTY_REPORT,

@@ -6,10 +6,10 @@ import {
   decodeHeartbeatReply,
   encodeHeartbeat,
   encodeHeartbeatReply,
-} from '../../../src/cluster/leases/heartbeat-codec.js';
+} from '../../../src/compat/cluster/heartbeat-codec.js';
 import { EMPTY_REPORT } from '../../../src/cluster/leases/heartbeat.js';
-import { describeFormat } from '../describe-format.js';
-import { node, someHeartbeat, someHeartbeatReply } from '../some-maps.js';
+import { describeFormat } from '../../cluster/describe-format.js';
+import { node, someHeartbeat, someHeartbeatReply } from '../../cluster/some-maps.js';
 
 describeFormat('a heartbeat', { some: someHeartbeat, encode: encodeHeartbeat, decode: decodeHeartbeat });
 describeFormat('a reply', { some: someHeartbeatReply, encode: encodeHeartbeatReply, decode: decodeHeartbeatReply });

@@ -1,0 +1,95 @@
+/**
+ * This module translates a cluster version (cluster/cluster-version.ts) into the features that all nodes support. Code
+ * elsewhere asks for a feature by name, and never compares versions. The module is pure.
+ */
+
+/** The cluster version that enables each feature. A number never changes once its version has been released. */
+export const FEATURE_VERSIONS = {
+  /** Heartbeats are encoded as protobuf, and no longer by cluster/heartbeat-codec.ts. */
+  protobufHeartbeats: 2,
+  /** Keys may be changed together in a transaction. */
+  transactions: 2,
+  /** The requests for which `isOfVersion2` holds need no emulation (old-request-emulation.ts). */
+  extendedRequests: 2,
+  /** The log and snapshots may contain users. */
+  users: 2,
+  /** Every node accepts TLS connections from its peers. */
+  tls: 2,
+  /** Every node budgets for the shard positions that it holds, and reports how many it has capacity for. */
+  placementByCapacity: 2,
+  /** Values may be compressed with dictionaries. */
+  compression: 2,
+
+  /** Keys may hold hashes. */
+  hashes: 3,
+  /** Requests may carry scripts. */
+  scripts: 3,
+
+  /** An entry header may state which value versions have been flushed (replication/entry-codec.ts). */
+  atomicFlush: 4,
+  /** Replicas in raft mode may be instructed to keep large values that are in use (store/reclaim/memory-cap.ts). */
+  largeValueRetention: 4,
+
+  /** Keys may hold collections other than hashes, and all collections may have any size (store/hashes/). */
+  collections: 5,
+  /** Keys may carry a database marker (store/databases.ts). */
+  databases: 5,
+  /** Several scripts may travel in one request. */
+  scriptBatches: 5,
+  /** A script may use keys that it has not declared, select a database and publish. */
+  scriptScopes: 5,
+  /** Long scripts and commands may be time-sliced. */
+  timeSlicing: 5,
+  /** Primaries may track keys for client-side caching. */
+  keyTracking: 5,
+  /** The member list may specify which keyspace events are published. */
+  keyspaceEvents: 5,
+  /** Users may have their own channel patterns. */
+  channelPermissions: 5,
+  /**
+   * A node accepts control links (grpc/peer/control-link.ts). This depends on the newest version that the node
+   * supports, whatever the cluster's version is.
+   */
+  controlLinks: 5,
+  /** A process may resume the incarnation of a stopped one (resume-plan.ts). */
+  resume: 5,
+
+  /** Appends for several partitions share one message, and so do their replies (replication/batch-codec.ts). */
+  batchedAppends: 6,
+
+  /** Entries and snapshots may carry a clock offset (store/log/log-clock.ts). */
+  clockOffset: 7,
+  /** Consumer groups are indexed. */
+  consumerIndexes: 7,
+  /** Programs may have a delivery limit, and logged transactions may use the memory reserve for consumers. */
+  deliveryLimits: 7,
+  /** A script may declare keys that are empty or too long to be stored. */
+  unstorableKeys: 7,
+  /** A transaction's command list may contain scripts. */
+  scriptsInTransactions: 7,
+  /** The map lists former members, whose images stay valid until their group is written to (former-members.ts). */
+  formerMembers: 7,
+} as const;
+
+export type Feature = keyof typeof FEATURE_VERSIONS;
+
+/** Whether each feature may be used. */
+export type Features = { readonly [Name in Feature]: boolean };
+
+function featuresAt(clusterVersion: number): Features {
+  const entries = Object.entries(FEATURE_VERSIONS).map(([name, version]) => [name, clusterVersion >= version]);
+  return Object.freeze(Object.fromEntries(entries) as Features);
+}
+
+const LAST_VERSION: number = Math.max(...Object.values(FEATURE_VERSIONS));
+const ALL_FEATURES: Features = featuresAt(LAST_VERSION);
+const BY_VERSION: readonly Features[] = Array.from({ length: LAST_VERSION }, (_, version) => featuresAt(version));
+
+/**
+ * Returns the features of a cluster version, without allocating.
+ * @param clusterVersion 0 or undefined while the version is unknown, which enables nothing. The version of a later
+ *   release enables everything.
+ */
+export function featuresOf(clusterVersion: number | undefined): Features {
+  return BY_VERSION[clusterVersion ?? 0] ?? ALL_FEATURES;
+}
