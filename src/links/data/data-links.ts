@@ -242,6 +242,9 @@ class OutboundLink {
   private to: GroupMember | undefined;
   private outbox: DataMessage[] = [];
   private outboxBytes = 0;
+  /** The cluster version for which `joinsPartitions` was looked up. Caching it keeps the lookup off the write path. */
+  private framedForVersion = 0;
+  private joinsPartitions = false;
 
   constructor(socket: Socket, deps: LinkDeps, listener: OutboundLinkListener) {
     this.deps = deps;
@@ -303,7 +306,12 @@ class OutboundLink {
   private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
     if (this.connectedTo === undefined) return;
     const { buffers, record, clusterVersion } = this.deps;
-    const framing = { buffers, joinsPartitions: featuresOf(clusterVersion()).batchedAppends };
+    const version = clusterVersion();
+    if (version !== this.framedForVersion) {
+      this.framedForVersion = version;
+      this.joinsPartitions = featuresOf(version).batchedAppends;
+    }
+    const framing = { buffers, joinsPartitions: this.joinsPartitions };
     record.sent.messages.add(messages.length);
     if (sizeBytes < USUAL_BUFFER_LIMITS.smallestBytes) {
       const frame = frameOf(messages, sizeBytes, framing);
