@@ -115,6 +115,13 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     commands: ['MSET K 1 O 2', 'MSETNX O 1 K 2', 'SMOVE K O a', 'SMOVE O K z'],
     aspects: ['position of new'],
   },
+  {
+    reason:
+      'pipelined commands that run as one batch publish new first, and not at all for a key that the batch deletes',
+    aspects: ['new', 'position of new'],
+    contexts: ['pipelined'],
+    isIntermittent: true,
+  },
 
   // dcache follows Valkey 9 where Redis 7.0 differs from it.
   {

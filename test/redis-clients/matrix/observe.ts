@@ -135,6 +135,14 @@ async function inspect(socket: RedisSocket, row: Row, keys: readonly string[]): 
   );
 }
 
+/** Groups the cases that are sent in one write. Lone commands and scripts are not grouped: that changes their path. */
+function batchesOf(cases: readonly Case[]): readonly (readonly Case[])[] {
+  return [...new Set(cases.map(({ context }) => context))].flatMap((context) => {
+    const batch = cases.filter((each) => each.context === context);
+    return context === 'alone' || context === 'script' ? batch.map((each) => [each]) : [batch];
+  });
+}
+
 async function observeRow(socket: RedisSocket, log: EventLog, row: Row): Promise<readonly Observation[]> {
   const { cases, tag, command } = row;
   const setup = cases.flatMap((each) => each.setup);
@@ -142,8 +150,14 @@ async function observeRow(socket: RedisSocket, log: EventLog, row: Row): Promise
   await log.catchUp(socket, tag);
   for (const { prefix } of cases) log.take(prefix);
 
-  const replies: string[] = [];
-  for (const each of cases) replies.push(showReplies(row, each, await send(socket, each.pipeline)));
+  const replies = new Map<Case, string>();
+  for (const batch of batchesOf(cases)) {
+    const parsed = await send(
+      socket,
+      batch.flatMap(({ pipeline }) => pipeline),
+    );
+    for (const each of batch) replies.set(each, showReplies(row, each, parsed.splice(0, each.pipeline.length)));
+  }
 
   // The reads come before the sentinel, because they make Redis delete a key whose expiry time has passed.
   const keys = (letter: string): readonly string[] => cases.map(({ prefix }) => prefix + letter);
@@ -154,11 +168,11 @@ async function observeRow(socket: RedisSocket, log: EventLog, row: Row): Promise
     contents.push(await inspect(socket, row, keys('K')));
   }
   await log.catchUp(socket, tag);
-  return cases.map(({ prefix }, i) => {
-    const events = log.take(prefix);
+  return cases.map((each, i) => {
+    const events = log.take(each.prefix);
     const created = events.filter((event) => event.startsWith('new '));
     return {
-      reply: replies[i] ?? '',
+      reply: replies.get(each) ?? '',
       contents: contents.map((column) => column[i]).join(', '),
       events: events.filter((event) => !created.includes(event)).join(', '),
       new: created.toSorted().join(', '),
