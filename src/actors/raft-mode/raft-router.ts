@@ -1,6 +1,7 @@
 /**
  * Routes this node's client requests in raft mode. Reads go to the local store once the leader has confirmed the index
- * that it must have applied. Writes go into the log if this node is leader, and otherwise to the leader.
+ * that it must have applied, and so do read-only scripts. Writes go into the log if this node is leader, and otherwise
+ * to the leader.
  *
  * Requests that arrive in one event-loop iteration are batched: one entry for the writes, and one read-index request
  * for the reads. Without a leader, requests wait for the election if enough nodes are up, and fail immediately if not.
@@ -17,6 +18,7 @@ import type { ClusterView } from '../../cluster/view.js';
 import type { Entry } from '../../raft/types.js';
 import { answerTo } from '../../service/ask.js';
 import type { LogTime } from '../../store/log/log-clock.js';
+import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
 import { sameRules, type MemoryRules } from '../../store/reclaim/memory-cap.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../store/requests.js';
 import { isScripted, noScripts, type ScriptEngine } from '../../store/scripts.js';
@@ -30,8 +32,9 @@ import { RaftModeClock } from './raft-mode-clock.js';
 import { ReadPath, type PendingRead } from './read-path.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
-import { ScriptPath, type PendingScript } from './script-path.js';
+import { ScriptPath } from './script-path.js';
 import type { StateMachine } from './state-machine.js';
+import { type PendingScript, UnloggedScripts } from './unlogged-scripts.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import { WritePath, type BatchHeader, type PendingWrite, type Proposal } from './write-path.js';
 
@@ -103,6 +106,7 @@ export class Router extends RequestRouter<RouterDeps> {
   private readonly writes: WritePath;
   private readonly reads: ReadPath;
   private readonly scripts: ScriptPath | undefined;
+  private readonly unlogged: UnloggedScripts | undefined;
   private readonly clock: RaftModeClock;
   /** The term of the last leader known to this node. */
   private leaderTerm = 0;
@@ -136,11 +140,22 @@ export class Router extends RequestRouter<RouterDeps> {
     );
     this.reads = new ReadPath((read) => this.answer(read));
     const { scripts: engine, stateMachine } = deps;
-    this.scripts =
-      engine &&
-      new ScriptPath({
+    if (engine !== undefined) {
+      const read: ReadKey = (request) => store.read(request, this.readTimeMs());
+      this.unlogged = new UnloggedScripts({
         engine,
-        read: (read) => stateMachine.store.read(read, this.readTimeMs()),
+        read,
+        store,
+        appliedIndex: () => stateMachine.appliedIndex,
+        readTimeMs: () => this.readTimeMs(),
+        mayHaveNotedMisses: () => !this.hasTakenOver || this.writes.hasNotedMisses,
+        confirm: (pending) => this.startRead(pending),
+      });
+      this.scripts = new ScriptPath({
+        engine,
+        read,
+        unlogged: this.unlogged,
+        runLater: () => this.flushLater(),
         long: new LongScripts(deps.scheduler, () => this.flushLater()),
         nextIndex: () => stateMachine.appliedIndex + 1,
         knowsCollections: () => stateMachine.store.memoryRules.knowsCollections === true,
@@ -149,6 +164,7 @@ export class Router extends RequestRouter<RouterDeps> {
           if (pending !== undefined) this.writes.addFirst(pending as PendingWrite);
         },
       });
+    }
     this.keepHouse();
   }
 
@@ -290,13 +306,9 @@ export class Router extends RequestRouter<RouterDeps> {
     const { request } = pending;
     const isNoted = request.type === 'get' && request.notesMiss === true;
     // A miss is noted where writes to its key are decided.
-    if (!isWrite(request) && (!isNoted || this.leads())) {
-      if (this.view !== undefined && this.view.leader !== 0) {
-        this.reads.add(pending as PendingRead);
-        this.flushLater();
-      } else this.park(pending);
-      return;
-    }
+    if (!isWrite(request) && (!isNoted || this.leads())) return this.startRead(pending);
+    if (isScripted(request) && this.unlogged?.runsLocally(pending as PendingScript) === true)
+      return this.startRead(pending);
     if (this.leads()) {
       if (request.type === 'flush') return void this.flushInSteps(pending, request);
       if (!isScripted(request)) this.writes.add(pending as PendingWrite);
@@ -309,6 +321,12 @@ export class Router extends RequestRouter<RouterDeps> {
     if (address === undefined) this.park(pending);
     else if (pending.forwarded) pending.failed(new DcacheError('NO_LEADER', 'this node is no longer the leader'));
     else this.forward(pending, address);
+  }
+
+  private startRead(pending: PendingRequest): void {
+    if (this.view === undefined || this.view.leader === 0) return this.park(pending);
+    this.reads.add(pending as PendingRead);
+    this.flushLater();
   }
 
   /**
@@ -421,8 +439,11 @@ export class Router extends RequestRouter<RouterDeps> {
 
   private answer(read: PendingRead): void {
     if (read.settled) return;
-    const reply = this.deps.stateMachine.store.read(read.request, this.readTimeMs());
-    read.done(this.writes.misses.answer(read.request, reply));
+    const { request } = read;
+    if (request.type !== 'transaction') {
+      const reply = this.deps.stateMachine.store.read(request, this.readTimeMs());
+      read.done(this.writes.noteMiss(request, reply));
+    } else if (this.unlogged?.onConfirmed(read as PendingScript) !== true) this.route(read);
   }
 
   private keepHouse(): void {

@@ -6,9 +6,11 @@
  * A request or its reply can be lost. Reads have no effects, so an unanswered request is simply repeated.
  */
 import type { ReadRequest } from '../../store/requests.js';
+import type { ScriptedTransaction } from '../../store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 
-export type PendingRead = PendingRequest<ReadRequest>;
+/** A read, or a script that may need no log entry (unlogged-scripts.ts). */
+export type PendingRead = PendingRequest<ReadRequest | ScriptedTransaction>;
 
 interface Question {
   readonly askedAtMs: number;
@@ -80,14 +82,15 @@ export class ReadPath {
 
   /**
    * While the entry at `index` is being applied, answers the reads that need no later entry and are unaffected by the
-   * rest of this one.
+   * rest of this one. Scripts wait, because they may access keys that they do not declare.
    */
   onBegun(index: number, isSettled: (key: Uint8Array) => boolean): void {
     this.waiting = this.waiting.flatMap((each) => {
       if (each.index > index) return each;
       const reads: PendingRead[] = [];
       for (const read of each.reads) {
-        if ('key' in read.request && isSettled(read.request.key)) this.answer(read);
+        const { request } = read;
+        if (request.type !== 'transaction' && 'key' in request && isSettled(request.key)) this.answer(read);
         else reads.push(read);
       }
       return reads.length === 0 ? [] : { index: each.index, reads };

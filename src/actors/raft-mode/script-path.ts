@@ -3,7 +3,7 @@
  * as a transaction, conditional on their keys being unchanged. If the condition fails, the scripts run again.
  *
  * Scripts that wait for the same keys run in sequence on one overlay and form one transaction, so many of them take no
- * more log rounds than one.
+ * more log rounds than one. If none of them writes, they need no entry (unlogged-scripts.ts).
  */
 import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
@@ -11,16 +11,22 @@ import { LIMITS } from '../../base/limits.js';
 import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
 import { withLastDeletes } from '../../store/log/last-deletes.js';
 import type { LogTime } from '../../store/log/log-clock.js';
-import { type Caller, type KeyEvent, type KvReply, type KvRequest, requestBytes } from '../../store/requests.js';
-import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
+import {
+  type Caller,
+  type KeyEvent,
+  type KeyRequest,
+  type KvReply,
+  type KvRequest,
+  requestBytes,
+} from '../../store/requests.js';
+import { isLongScript, type ScriptEngine } from '../../store/scripts.js';
 import type { LongScripts } from '../data/long-scripts.js';
-import type { PendingRequest } from '../data/pending-request.js';
-
-export type PendingScript = PendingRequest<ScriptedTransaction>;
+import { type PendingScript, scriptReply, type UnloggedScripts } from './unlogged-scripts.js';
 
 export interface ScriptPathDeps {
   readonly engine: ScriptEngine;
   readonly long: LongScripts;
+  readonly unlogged: UnloggedScripts;
   /** Returns the index of the next entry to be applied. */
   nextIndex(): number;
   readonly read: ReadKey;
@@ -28,6 +34,8 @@ export interface ScriptPathDeps {
   knowsCollections(): boolean;
   /** Proposes a request ahead of the queued writes. */
   propose(request: KvRequest, timeoutMs: number, caller: Caller): void;
+  /** Schedules another call of `run`. */
+  runLater(): void;
 }
 
 type Transaction = Extract<KvRequest, { readonly type: 'transaction' }>;
@@ -48,8 +56,8 @@ export class ScriptPath {
   private readonly busy = new Set<string>();
   private overtaken = false;
   /**
-   * Scripts whose shared transaction was rejected. Each gets its own transaction, so that a producer does not make a
-   * consumer fail.
+   * Scripts whose shared transaction was rejected, or that were stopped after another's writes. Each runs alone, so
+   * that a producer does not make a consumer fail.
    */
   private readonly separated = new WeakSet<PendingScript>();
 
@@ -66,6 +74,8 @@ export class ScriptPath {
   }
 
   add(pending: PendingScript): void {
+    // A long script's result is valid for one iteration only, so it cannot wait for a confirmation afterwards.
+    if (isLongScript(pending.request) && this.deps.unlogged.maybeConfirm(pending)) return;
     this.waiting.push(pending);
   }
 
@@ -89,7 +99,7 @@ export class ScriptPath {
 
   /** Returns whether the effects of a long script were proposed. */
   private goOnWithLong({ timeMs, clockOffsetMs }: LogTime): boolean {
-    const { engine, read, long } = this.deps;
+    const { engine, read, long, unlogged } = this.deps;
     const pending = this.waiting.find(
       ({ request, settled }) => isLongScript(request) && !settled && !long.holdsUp(request),
     );
@@ -101,6 +111,11 @@ export class ScriptPath {
     if (done === undefined) return false;
     this.waiting = this.waiting.filter((each) => each !== pending);
     const { encodedReply, unchanged, requests, events = [], mayUseReserve } = done;
+    const reply = scriptReply(encodedReply);
+    if (done.isStopped || (events.length === 0 && unlogged.changeNothing(requests) && unlogged.allHold(unchanged))) {
+      pending.done(reply);
+      return false;
+    }
     const write = {
       type: 'transaction',
       key: request.key,
@@ -110,9 +125,7 @@ export class ScriptPath {
       atIndex: this.deps.nextIndex(),
       ...(mayUseReserve && { mayUseReserve }),
     } as const;
-    this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [
-      { type: 'transaction', replies: [], encodedReply },
-    ]);
+    this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [reply]);
     return true;
   }
 
@@ -151,31 +164,51 @@ export class ScriptPath {
   }
 
   private runTogether({ keys, scripts }: Group, wallMs: number): void {
-    const { engine, read } = this.deps;
+    const { engine, read, unlogged } = this.deps;
     engine.begin(read, wallMs, undefined, this.deps.knowsCollections());
     const answers: KvReply[] = [];
     const events: KeyEvent[] = [];
     let mayUseReserve = true;
+    // It is checked after each script, because a push and a pop cancel out but must take effect together.
+    let isWriteFree = true;
+    let changes: readonly KeyRequest[] | undefined;
     for (const [place, pending] of scripts.entries()) {
       const answer = engine.run(pending.request.script, pending.request.requests);
-      const reply: KvReply = { type: 'transaction', replies: [], encodedReply: answer.encodedReply };
+      const reply = scriptReply(answer.encodedReply);
       if (answer.isStopped) {
-        pending.done(reply);
+        if (isWriteFree) unlogged.answer(pending, reply, unlogged.basisOf(engine.seen));
+        else this.runAloneLater(pending);
         return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
       }
       answers.push(reply);
       mayUseReserve &&= answer.mayUseReserve === true;
       for (const event of answer.events ?? []) events.push(event);
+      changes = isWriteFree ? engine.changes() : undefined;
+      isWriteFree = changes !== undefined && events.length === 0 && unlogged.changeNothing(changes);
     }
     const { key } = scripts[0]?.request ?? {};
     if (key === undefined) return;
-    const request = { type: 'transaction', key, events, unchanged: engine.seen, requests: engine.changes() } as const;
+    const [seen, requests] = [engine.seen, changes ?? engine.changes()];
+    // A script that saw a key expire needs the entry, which makes that expiry final (I2).
+    if (isWriteFree && unlogged.allHold(seen)) {
+      const basis = unlogged.basisOf(seen, requests);
+      return scripts.forEach((pending, place) => unlogged.answer(pending, answers[place]!, basis));
+    }
+    const request = { type: 'transaction', key, events, unchanged: seen, requests } as const;
     if (scripts.length > 1 && requestBytes(request) > LIMITS.maxTransactionBytes) {
       const half = scripts.length >> 1;
       this.waiting.unshift(...scripts.slice(half));
+      this.deps.runLater();
       return this.runTogether({ keys, scripts: scripts.slice(0, half) }, wallMs);
     }
     this.propose({ keys, scripts }, mayUseReserve ? { ...request, mayUseReserve } : request, answers);
+  }
+
+  /** Repeats a script that was stopped on writes which may never be committed. */
+  private runAloneLater(pending: PendingScript): void {
+    this.separated.add(pending);
+    this.waiting.unshift(pending);
+    this.deps.runLater();
   }
 
   private propose({ keys, scripts }: Group, request: Transaction, answers: readonly KvReply[]): void {
@@ -183,6 +216,7 @@ export class ScriptPath {
       for (const key of keys) this.busy.delete(key);
       scripts.forEach(each);
     };
+    // The scripts accessed no key, so there is nothing to log and nothing that could be stale.
     if (request.unchanged.length === 0) return settle((pending, place) => pending.done(answers[place]!));
     for (const key of keys) this.busy.add(key);
     for (const pending of scripts) pending.mayHaveApplied = true;

@@ -13,7 +13,14 @@ import { LIMITS } from '../../base/limits.js';
 import type { DropReason } from '../../raft/messages.js';
 import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../store/log/write-batch.js';
 import { NotedMisses } from '../../store/kv-decisions.js';
-import { requestBytes, type KeyWrite, type WriteReply, type WriteRequest } from '../../store/requests.js';
+import {
+  requestBytes,
+  type KeyWrite,
+  type ReadReply,
+  type ReadRequest,
+  type WriteReply,
+  type WriteRequest,
+} from '../../store/requests.js';
 import type { LoggedWrite } from '../../store/log/logged-writes.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { UploadQueue, type UploadStep } from './upload-queue.js';
@@ -56,6 +63,7 @@ export class WritePath {
   private isLastLong = false;
   /** The misses noted during this node's leadership. */
   private noted = new NotedMisses(0);
+  private lastMissEra: number | undefined;
 
   /** @param pack Compresses values. By default they are left unchanged. */
   constructor(
@@ -68,8 +76,16 @@ export class WritePath {
     this.uploads = new UploadQueue(sizes);
   }
 
-  get misses(): NotedMisses {
-    return this.noted;
+  /** Whether any miss was noted in this term. Its computed value may still come, or be in flight. */
+  get hasNotedMisses(): boolean {
+    return this.lastMissEra === this.noted.era;
+  }
+
+  /** Returns `reply`, adding the miss if `request` asked for one to be noted. */
+  noteMiss(request: ReadRequest, reply: ReadReply): ReadReply {
+    const answer = this.noted.answer(request, reply);
+    if (answer.type === 'get' && answer.miss !== undefined) this.lastMissEra = this.noted.era;
+    return answer;
   }
 
   /** Discards the misses noted in an earlier term, because another leader may have written those keys since. */

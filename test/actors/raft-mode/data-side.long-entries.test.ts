@@ -113,12 +113,15 @@ function valueIn(reply: KvReply | undefined): string | null | undefined {
   return reply?.type === 'get' ? reply.value && Buffer.from(reply.value).toString() : undefined;
 }
 
-function drain(): () => KvReply | undefined {
+/** Sends the long script and confirms it, so that it starts. */
+async function drain(): Promise<() => KvReply | undefined> {
   const request = scripted(DRAIN, { keys: ['state'], scope: {} });
-  return ask({
+  const reply = ask({
     ...request,
     script: { program: asLongProgram(request.script.program), readsOnly: false },
   });
+  await commit();
+  return reply;
 }
 
 /** Commits all that is proposed, and answers the questions of reads. */
@@ -143,7 +146,7 @@ function allTurns(): void {
 }
 
 test('the deletes of a long script take several turns, and it is answered after the last', async () => {
-  const script = drain();
+  const script = await drain();
   await commit();
   oneTurn();
   expect(stateMachine.store.stats().keys).toBeGreaterThan(2);
@@ -154,7 +157,7 @@ test('the deletes of a long script take several turns, and it is answered after 
 });
 
 test('other keys are read meanwhile, and nobody sees a part of it', async () => {
-  drain();
+  await drain();
   await commit();
   const [other, state, last] = ['other', 'state', LAST_JOB].map((key) => ask(get(key)));
   const count = ask({ type: 'count' });
@@ -167,12 +170,24 @@ test('other keys are read meanwhile, and nobody sees a part of it', async () => 
   expect(count()).toEqual({ type: 'count', keys: 2 });
 });
 
+test('a read-only script waits for the whole entry, because it may read keys that it does not declare', async () => {
+  await drain();
+  await commit();
+  const text = `return redis.call('EXISTS', '${LAST_JOB}')`;
+  const script = ask(scripted(text, { keys: ['other'], scope: {}, readsOnly: true }));
+  await commit();
+  oneTurn();
+  expect(script()).toBeUndefined();
+  allTurns();
+  expect(toldBy(script())).toBe(':0\r\n');
+});
+
 test('a read that needs only what came before it sees no part of it either', async () => {
   const last = ask(get(LAST_JOB));
   await scheduler.settle();
   const [ticket = 0] = submitted.splice(0).flatMap(({ reads }) => reads);
   const index = log.length;
-  drain();
+  await drain();
   await commit();
   side.onEvents([{ type: 'read-ready', ticket, index }]);
   oneTurn();
@@ -182,7 +197,7 @@ test('a read that needs only what came before it sees no part of it either', asy
 });
 
 test('writes are proposed when it is over, so that reads need not wait for them', async () => {
-  drain();
+  await drain();
   await scheduler.settle();
   const write = ask(set(LAST_JOB));
   const before = log.length;
@@ -196,7 +211,7 @@ test('writes are proposed when it is over, so that reads need not wait for them'
 });
 
 test('a snapshot is cut behind it', async () => {
-  drain();
+  await drain();
   await commit();
   side.onEvents([{ type: 'snapshot-due' }]);
   allTurns();
@@ -205,7 +220,7 @@ test('a snapshot is cut behind it', async () => {
 });
 
 test('a replica that applies it at once has the same state', async () => {
-  drain();
+  await drain();
   await commit();
   allTurns();
   const replica = new StateMachine(new SegmentKvStore());
@@ -214,7 +229,7 @@ test('a replica that applies it at once has the same state', async () => {
 });
 
 test('nothing is deleted where another entry has come before it in the log', async () => {
-  drain();
+  await drain();
   await scheduler.settle();
   const between = { term: 1, index: log.length + 1, type: 'normal', data: new Uint8Array() } as const;
   log.push(between);

@@ -10,6 +10,7 @@ import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { ClusterView } from '../../../src/cluster/view.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { asLongProgram } from '../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { decodeWriteBatch } from '../../../src/store/log/write-batch.js';
 import { KeyEventBuffer } from '../../../src/store/watch/key-event-buffer.js';
@@ -21,6 +22,9 @@ import { firstEntryOf } from './first-entry.js';
 
 const K = { keys: ['k'] };
 const INCR = "return redis.call('INCR', KEYS[1])";
+const GET = "return redis.call('GET', KEYS[1])";
+const POP = "return redis.call('RPOP', KEYS[1])";
+const NIL = '$-1\r\n';
 const increment = (key = 'k'): KvRequest => ({ type: 'increment', key: Buffer.from(key), delta: 1n });
 
 const LEADING: ClusterView = {
@@ -48,20 +52,26 @@ let router: Router;
 let submitted: ControlRequests[];
 let forwarded: KvRequest[];
 let applied: number;
+/** The tickets of the unanswered read-index requests. */
+let questions: number[];
+let clockAheadMs: number;
 
 beforeEach(() => {
   scheduler = new VirtualScheduler();
-  [submitted, forwarded, applied] = [[], [], 0];
+  [submitted, forwarded, applied, questions, clockAheadMs] = [[], [], 0, [], 0];
   const watch = new KeyWatch();
   router = new Router({
     stateMachine: new StateMachine(new SegmentKvStore({ news: new KeyEventBuffer(watch) })),
     forwarder: { forward: (_, request) => void forwarded.push(request) },
     scheduler,
-    wallMs: () => 1_000_000 + scheduler.nowMs(),
+    wallMs: () => 1_000_000 + clockAheadMs + scheduler.nowMs(),
     memoryRules: NO_CAP,
     scripts: new NodeScripts(NULL_LOGGER, watch).engine,
     logger: NULL_LOGGER,
-    submit: (requests) => submitted.push(requests),
+    submit: (requests) => {
+      submitted.push(requests);
+      questions.push(...requests.reads);
+    },
   });
   router.onEvent({ type: 'view', view: LEADING });
   router.onEvent({ type: 'committed', entries: [firstEntryOf(1, ++applied)] });
@@ -100,6 +110,20 @@ async function commit(proposals: Proposals, appliedTerm = 1): Promise<void> {
   await scheduler.settle();
 }
 
+/** Answers the read-index requests. */
+async function confirm(index = applied): Promise<void> {
+  await scheduler.settle();
+  for (const ticket of questions.splice(0)) router.onEvent({ type: 'read-ready', ticket, index });
+  await scheduler.settle();
+}
+
+async function write(text: string): Promise<void> {
+  execute(scripted(text, K));
+  await commit(await turn());
+}
+
+const follow = (): void => router.onEvent({ type: 'view', view: { ...LEADING, role: 'follower', leader: 2, term: 2 } });
+
 const logged = (proposals: Proposals): readonly string[][] =>
   proposals.map(({ data }) => {
     return decodeWriteBatch(data).writes.map((write) => {
@@ -115,14 +139,6 @@ describe('a script', () => {
     expect(script()).toBeUndefined();
     await commit(proposals);
     expect(script()).toBe(':1\r\n');
-  });
-
-  test('of which nothing is to be logged but what it has seen is answered when that holds', async () => {
-    const script = execute(scripted("return redis.call('EXISTS', KEYS[1])", K));
-    const proposals = await turn();
-    expect(logged(proposals)).toEqual([['']]);
-    await commit(proposals);
-    expect(script()).toBe(':0\r\n');
   });
 
   test('runs again when somebody else has written to its key meanwhile, next when nothing is under way', async () => {
@@ -148,6 +164,8 @@ describe('a script', () => {
     const stopped = execute(scripted("redis.call('SET', KEYS[1], 'x') while true do end", K));
     const script = execute(scripted(INCR, K));
     const proposals = await turn();
+    expect(stopped()).toBeUndefined();
+    await confirm();
     expect(stopped()).toMatch(/^-ERR the script takes too much time/);
     await commit(proposals);
     expect(script()).toBe(':1\r\n');
@@ -212,9 +230,120 @@ describe('scripts', () => {
   });
 });
 
+describe('a read-only script', () => {
+  const READ_ONLY = { ...K, readsOnly: true };
+
+  test('runs on a follower once that has applied the read index', async () => {
+    execute(increment());
+    const inFlight = await turn();
+    follow();
+    const script = execute(scripted(GET, READ_ONLY));
+    await confirm(applied + 1);
+    expect(script()).toBeUndefined();
+    await commit(inFlight);
+    expect([script(), forwarded, await turn()]).toEqual(['$1\r\n1\r\n', [], []]);
+  });
+
+  test('counts a TTL down by the clock, but sees no expiry before the log has it', async () => {
+    await write("redis.call('SET', KEYS[1], 'v', 'PX', 1000)");
+    follow();
+    const ttlAfter = async (ms: number): Promise<string | undefined> => {
+      clockAheadMs = ms;
+      const script = execute(scripted("return redis.call('PTTL', KEYS[1])", READ_ONLY));
+      await confirm();
+      return script();
+    };
+    expect([await ttlAfter(400), await ttlAfter(5_000)]).toEqual([':600\r\n', ':1\r\n']);
+  });
+
+  test('runs on the leader if it is time-sliced, and is not logged there', async () => {
+    const request = scripted(GET, READ_ONLY);
+    const long = { ...request, script: { program: asLongProgram(request.script.program), readsOnly: true } };
+    const script = execute(long);
+    expect([await turn(), script()]).toEqual([[], undefined]);
+    await confirm();
+    expect([await turn(), script()]).toEqual([[], NIL]);
+    follow();
+    execute(long);
+    expect(forwarded).toEqual([long]);
+  });
+});
+
+describe('a script that turns out to write nothing', () => {
+  test('is not logged, and is answered after the read index', async () => {
+    const script = execute(scripted(POP, K));
+    expect([await turn(), script()]).toEqual([[], undefined]);
+    await confirm();
+    expect([await turn(), script()]).toEqual([[], NIL]);
+  });
+
+  test('runs once more if its key has changed by then, and needs no second confirmation', async () => {
+    execute(increment());
+    const inFlight = await turn();
+    const script = execute(scripted(GET, K));
+    await turn();
+    await commit(inFlight);
+    await confirm();
+    expect([script(), questions, await turn()]).toEqual(['$1\r\n1\r\n', [], []]);
+  });
+
+  test('is logged if it writes when it runs again', async () => {
+    const script = execute(scripted(POP, K));
+    await turn();
+    await write("redis.call('LPUSH', KEYS[1], 'a')");
+    await confirm();
+    expect(script()).toBeUndefined();
+    await commit(await turn());
+    expect(script()).toBe('$1\r\na\r\n');
+  });
+
+  test('is definitely not done if the confirmation never comes', async () => {
+    const script = execute(scripted(POP, K));
+    await turn();
+    router.stop();
+    expect(script()).toBe('SHUTTING_DOWN');
+  });
+
+  test('is logged if it saw a key expire before the log did', async () => {
+    await write("redis.call('SET', KEYS[1], 'v', 'PX', 1000)");
+    clockAheadMs = 1_000;
+    const script = execute(scripted(GET, K));
+    await commit(await turn());
+    expect(script()).toBe(NIL);
+  });
+
+  test('may delete a missing key, unless a miss was noted', async () => {
+    const remove = scripted("return redis.call('DEL', KEYS[1])", K);
+    const script = execute(remove);
+    await confirm();
+    expect([script(), await turn()]).toEqual([':0\r\n', []]);
+    execute({ type: 'get', key: Buffer.from('k'), notesMiss: true });
+    await confirm();
+    execute(remove);
+    expect(logged(await turn())).toEqual([['delete']]);
+  });
+
+  test('is not assumed of a push and a pop that cancel out', async () => {
+    const scripts = ["return redis.call('LPUSH', KEYS[1], 'a')", POP].map((text) => execute(scripted(text, K)));
+    await commit(await turn());
+    expect(scripts.map((script) => script())).toEqual([':1\r\n', '$1\r\na\r\n']);
+  });
+
+  test('is not stopped because of uncommitted writes', async () => {
+    execute(scripted(INCR, K));
+    const script = execute(scripted("while redis.call('EXISTS', KEYS[1]) == 1 do end return 7", K));
+    await commit(await turn(), 2);
+    await confirm();
+    expect(script()).toBeUndefined();
+  });
+});
+
 describe('a long script', () => {
   test('lets writes go by, begins anew if one is to its key, and holds up scripts for that', async () => {
-    const all = [longIncrement(), increment(), scripted(INCR, K)].map(execute);
+    const long = execute(longIncrement());
+    await turn();
+    router.onEvent({ type: 'read-ready', ticket: questions.pop() ?? 0, index: applied });
+    const all = [long, ...[increment(), scripted(INCR, K)].map(execute)];
     await commit(await turn());
     expect(all.map((each) => each())).toEqual([undefined, '1', undefined]);
     await commit(await turn());
@@ -224,6 +353,7 @@ describe('a long script', () => {
 
   test('does nothing where another entry has come before it in the log, and runs again', async () => {
     const script = execute(longIncrement());
+    await confirm();
     const proposals = await turn();
     router.onEvent({
       type: 'committed',

@@ -279,8 +279,8 @@ export const MUTATIONS = [
     name: 'script-on-what-has-changed',
     breaks: 'what a script has done is carried out only if its keys are still as it has read them',
     file: 'src/actors/raft-mode/script-path.ts',
-    find: 'unchanged: engine.seen,',
-    put: 'unchanged: engine.changes().length > 0 ? [] : engine.seen,',
+    find: 'unchanged: seen,',
+    put: 'unchanged: requests.length > 0 ? [] : seen,',
   },
   {
     name: 'value-kept-packed-with-a-closed-dictionary',

@@ -1,0 +1,132 @@
+/**
+ * Answers scripts that write nothing without a log entry (docs/internals/raft.md, I39).
+ *
+ * A script is *confirmed* once this node has applied a read index that was requested after the script arrived. Every
+ * later state of the local store is then recent enough for it, so it needs one confirmation at most and cannot starve.
+ */
+import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
+import type { KeyRequest, KvReply, SeenKey } from '../../store/requests.js';
+import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
+import type { KvStore } from '../../store/store.js';
+import type { PendingRequest } from '../data/pending-request.js';
+
+export type PendingScript = PendingRequest<ScriptedTransaction>;
+
+export interface UnloggedScriptsDeps {
+  readonly engine: ScriptEngine;
+  readonly read: ReadKey;
+  readonly store: KvStore;
+  appliedIndex(): number;
+  /** Returns the log time as this node's clock estimates it. */
+  readTimeMs(): number;
+  /** Returns whether a client may be computing a value for a missing key, which a delete must invalidate (I14). */
+  mayHaveNotedMisses(): boolean;
+  /** Queues the script on the read path, which leads to `onConfirmed`. */
+  confirm(pending: PendingScript): void;
+}
+
+/** What the replies of one run depend on. All scripts of the run share it. */
+export interface Basis {
+  readonly seen: readonly SeenKey[];
+  /** The run's changes, which had no effect on the store that it saw. */
+  readonly requests: readonly KeyRequest[];
+  /** An applied index at which `seen` is known to hold. It saves checking the keys for each script. */
+  heldAtIndex: number;
+}
+
+export class UnloggedScripts {
+  private readonly deps: UnloggedScriptsDeps;
+  private readonly confirmed = new WeakSet<PendingScript>();
+  /** The replies of scripts that ran before their confirmation. */
+  private readonly withheld = new WeakMap<PendingScript, { readonly reply: KvReply; readonly basis: Basis }>();
+
+  constructor(deps: UnloggedScriptsDeps) {
+    this.deps = deps;
+  }
+
+  /**
+   * Returns whether the script starts on the read path of this node. A time-sliced script does not, because only the
+   * leader can hold up the scripts that would restart it forever.
+   */
+  runsLocally(pending: PendingScript): boolean {
+    return pending.request.script.readsOnly && !isLongScript(pending.request) && !this.confirmed.has(pending);
+  }
+
+  /** Requests the script's confirmation. Returns false if it has one already. */
+  maybeConfirm(pending: PendingScript): boolean {
+    if (this.confirmed.has(pending)) return false;
+    this.deps.confirm(pending);
+    return true;
+  }
+
+  /** Returns whether the requests would have no effect. Idle queue workers delete missing keys in every poll. */
+  changeNothing(requests: readonly KeyRequest[]): boolean {
+    if (requests.length === 0) return true;
+    if (this.deps.mayHaveNotedMisses()) return false;
+    return requests.every(({ type, key }) => type === 'delete' && this.holds({ key, version: 0, expiresAtMs: null }));
+  }
+
+  /**
+   * Returns whether the store has the keys as a script saw them. Directly after a run, that is false only if the script
+   * saw a key as expired before the log time has reached its expiry.
+   */
+  allHold(seen: readonly SeenKey[]): boolean {
+    return seen.every((each) => this.holds(each));
+  }
+
+  /** Returns the basis of a run that has just ended. */
+  basisOf(seen: readonly SeenKey[], requests: readonly KeyRequest[] = []): Basis {
+    return { seen, requests, heldAtIndex: this.deps.appliedIndex() };
+  }
+
+  /** Answers a script that has just run without effect, or withholds the reply until the script is confirmed. */
+  answer(pending: PendingScript, reply: KvReply, basis: Basis): void {
+    // A reply that depends on no key cannot be stale.
+    if (basis.seen.length > 0 && this.maybeConfirm(pending)) this.withheld.set(pending, { reply, basis });
+    else pending.done(reply);
+  }
+
+  /**
+   * Called between two entries, when the script's read index is applied. Returns false if the script is not answered
+   * and must run on the leader.
+   */
+  onConfirmed(pending: PendingScript): boolean {
+    const reply = this.runsLocally(pending) ? this.runReadOnly(pending.request) : this.takeWithheld(pending);
+    if (reply === undefined) this.confirmed.add(pending);
+    else pending.done(reply);
+    return reply !== undefined;
+  }
+
+  /** Returns the script's withheld reply if it is still valid. */
+  private takeWithheld(pending: PendingScript): KvReply | undefined {
+    const withheld = this.withheld.get(pending);
+    if (withheld === undefined) return undefined;
+    this.withheld.delete(pending);
+    const { reply, basis } = withheld;
+    const index = this.deps.appliedIndex();
+    if (basis.heldAtIndex !== index && !this.allHold(basis.seen)) return undefined;
+    basis.heldAtIndex = index;
+    return this.changeNothing(basis.requests) ? reply : undefined;
+  }
+
+  /** Returns undefined if the script has changes after all. The flag comes from its sender, which may be any release. */
+  private runReadOnly({ script, requests }: ScriptedTransaction): KvReply | undefined {
+    const { engine, read, store } = this.deps;
+    // Only the log expires keys (I2), so the script's clock stops short of the earliest expiry that is not logged yet.
+    const timeMs = Math.max(store.timeMs, Math.min(this.deps.readTimeMs(), store.upkeepDueMs - 1));
+    engine.begin(read, timeMs - store.clockOffsetMs, undefined, store.memoryRules.knowsCollections === true);
+    const { encodedReply, isStopped } = engine.run(script, requests);
+    return isStopped || engine.changes().length === 0 ? scriptReply(encodedReply) : undefined;
+  }
+
+  private holds({ key, version, expiresAtMs }: SeenKey): boolean {
+    const { store } = this.deps;
+    const now = store.read({ type: 'inspect', key }, store.timeMs);
+    if (now.type !== 'inspect') return false;
+    return now.found ? now.version === version && now.expiresAtMs === expiresAtMs : version === 0;
+  }
+}
+
+export function scriptReply(encodedReply: Uint8Array): KvReply {
+  return { type: 'transaction', replies: [], encodedReply };
+}
