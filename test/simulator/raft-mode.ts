@@ -34,6 +34,9 @@ import type { World } from './world.js';
 import { SIM_PIECES } from './piece-sizes.js';
 import { leftoversIn } from '../support/leftovers.js';
 
+/** New dictionaries stop after this time, because their entries can keep a slow follower behind forever. */
+const DICTIONARIES_AFTER_HEALING_MS = 20_000;
+
 /** The state machine of the node, watched. */
 class WatchedStateMachine extends StateMachine {
   private readonly host: string;
@@ -76,8 +79,9 @@ class RaftSimPlane implements SimPlane {
 
   constructor(world: World, { host, thread, prng, clock, disk, memoryRules, ...parts }: PlaneDeps) {
     const submit = (requests: ControlRequests, onTaken: () => void): void => parts.submit(requests, onTaken);
+    const isQuiet = (): boolean => world.time.nowMs > world.parameters.safetyMs + DICTIONARIES_AFTER_HEALING_MS;
     const compression: Compression = new Compression({
-      options: world.parameters.compresses ? simCompression(thread, prng.fork()) : undefined,
+      options: world.parameters.compresses ? simCompression(thread, prng.fork(), isQuiet) : undefined,
       scheduler: thread,
       logger: world.logger.child(`${host} compression`),
       metrics: NULL_METRICS,

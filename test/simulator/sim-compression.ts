@@ -9,7 +9,8 @@ import type { SimThread } from './thread.js';
 const TIMINGS = { lookMs: 20, againMs: 40, renewMs: 80, changedMs: 30, leastStoredBytes: 100, sampleBytes: 20_000 };
 const MAX_TRIAL_MS = 40;
 
-export function simCompression(thread: SimThread, prng: Prng): CompressionOptions {
+/** @param isOver Whether trials have stopped returning, so that no further dictionaries are added. */
+export function simCompression(thread: SimThread, prng: Prng, isOver = (): boolean => false): CompressionOptions {
   return {
     rules: { isOn: true, exceptPrefixes: [] },
     timings: TIMINGS,
@@ -18,6 +19,7 @@ export function simCompression(thread: SimThread, prng: Prng): CompressionOption
     random: () => prng.below(1_000_000) / 1_000_000,
     tryDictionary: (job) =>
       new Promise((resolve) => {
+        if (isOver()) return;
         // As if what is cached had changed: each is better than the one before.
         const trial = { ...tryDictionary({ ...job, mostBytes: 2_000 }), share: 0.5, presentShare: 1 };
         thread.after(prng.between(1, MAX_TRIAL_MS), () => resolve(trial));
