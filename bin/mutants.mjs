@@ -1,5 +1,5 @@
 /**
- * `npm run mutants -- [--mode raft|ecc|group|leases|near] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
+ * `npm run mutants -- [--mode raft|ecc|group|leases|near|scripts] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
  * of test/simulator/mutants/ one at a time, and runs the simulator until it detects each. It fails if a bug goes
  * undetected, if a mutation no longer applies, or if the unmodified program is reported as broken.
  */
@@ -18,7 +18,9 @@ const DEFAULT_MAX_SEEDS = 500;
 const DEFAULT_MAX_SEEDS_RARE = 10_000;
 /** By mode; `control`: seeds that the program without a bug has to pass. */
 const MODES = {
-  raft: { mutations: MUTATIONS, control: 200 },
+  raft: { mutations: MUTATIONS.filter(({ world }) => world === undefined), control: 200 },
+  // Every run has the raft scenario in which deposed leaders get scripts that write nothing.
+  scripts: { mutations: MUTATIONS.filter(({ world }) => world === 'scripts'), control: 40 },
   ecc: { mutations: ECC_MUTATIONS.filter(({ world }) => world === undefined), control: 100 },
   // One group under random interleavings reaches corners of the protocol that whole clusters seldom do.
   group: { mutations: ECC_MUTATIONS.filter(({ world }) => world === 'group'), control: 60 },

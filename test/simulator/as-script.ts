@@ -53,8 +53,18 @@ interface Script {
 const BUILDS = 'local KEYS = {KEYS[1]:sub(2, -2)}\n';
 const SCOPE = { database: 0, isCluster: false, declared: 1, prefixes: [] };
 
-/** Undefined for what scripts cannot ask. @param builds the key is none that the script declares. @param isLong it runs in turns (I27) */
-export function asScript(request: KvRequest, builds: boolean, isLong: boolean): Rephrased | undefined {
+/**
+ * Returns undefined for requests that scripts cannot express.
+ * @param builds Whether the script builds its key instead of declaring it.
+ * @param isLong Whether it is time-sliced (I27).
+ * @param mayWrite Whether even a read is sent as a script that is allowed to write (I39).
+ */
+export function asScript(
+  request: KvRequest,
+  builds: boolean,
+  isLong: boolean,
+  mayWrite = false,
+): Rephrased | undefined {
   const script = scriptOf(request);
   if (script === undefined || !('key' in request)) return undefined;
   const { key } = request;
@@ -70,7 +80,7 @@ export function asScript(request: KvRequest, builds: boolean, isLong: boolean): 
       requests: [{ type: 'get', key: declared }],
       script: {
         program: isLong ? asLongProgram(program) : program,
-        readsOnly: request.type === 'get',
+        readsOnly: request.type === 'get' && !mayWrite,
       },
     },
     meaning: (reply) => {

@@ -13,8 +13,9 @@ import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
 import { isScripted } from '../../src/store/scripts.js';
 import type { KvResult } from '../checker/kv-model.js';
+import { asScript } from './as-script.js';
 import { trueWallMs } from './clock.js';
-import { maybeAlone, rephrase } from './rephrase.js';
+import { maybeAlone, maybeScripted, rephrase, type Rephrased } from './rephrase.js';
 import type { HashWork } from './hashes.js';
 import type { SimNode } from './node.js';
 import { RequestSender } from './requests.js';
@@ -26,6 +27,8 @@ const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 250;
 const FILLING_RETRIES = 30;
 const ABSOLUTE_LIFE_MS = 600_000;
+const POLLED_LIFE_MS = 60;
+const MAX_POLLS = 200;
 
 export type ClientOutcome = 'done' | 'not-done' | 'unknown';
 
@@ -90,7 +93,7 @@ export class SimClient {
     const { history, time, trace } = this.world;
     const call = history.invoke(this.host, operation, time.nowMs);
     trace.record(time.nowMs, this.host, operation.input.type, operation.key, call.id);
-    const { request, meaning } = rephrase(toRequest(operation), this.words);
+    const { request, meaning } = this.rephrased(toRequest(operation));
     const reply = await this.tryUntilDone(request, maxRetries);
     const outcome = reply instanceof DcacheError ? reply : meaning(reply);
     if (isScripted(request) && !(reply instanceof DcacheError)) this.world.reach.count('scripts carried out');
@@ -136,6 +139,33 @@ export class SimClient {
         onFound(askedMs);
       }
       await this.pause(LONGEST_PAUSE_MS);
+    }
+  }
+
+  /**
+   * Polls a key with a script until it is missing, and checks that a get agrees (I39). Call it when everything is healed:
+   * without writes, the log time lags behind the clocks.
+   */
+  async seeScriptExpire(mayWrite: boolean, maxRetries: number): Promise<void> {
+    const { expiry, parameters } = this.world;
+    if (parameters.workload.scriptsPercent === 0) return;
+    const key = Buffer.from(`polled ${mayWrite}`).slice();
+    const lifetime = { type: 'ttl', ttlMs: POLLED_LIFE_MS } as const;
+    const written = await this.tryUntilDone({ ...this.workload.shortLived(), key, lifetime }, maxRetries);
+    if (written instanceof DcacheError || written.type !== 'set') return; // There may be no memory for it.
+    const [name, get] = [key.toString(), { type: 'get', key }] as const;
+    expiry.onSeen(name, written.version);
+    const script = asScript(get, false, false, mayWrite);
+    assert(script !== undefined, 'a script can express a get');
+    for (let polls = 0; polls < MAX_POLLS; polls++) {
+      const answer = await this.tryUntilDone(script.request, maxRetries);
+      const polled = answer instanceof DcacheError ? answer : script.meaning(answer);
+      if (polled instanceof DcacheError || polled.type !== 'get' || polled.value !== null) continue;
+      expiry.startRead(name)(0);
+      const onRead = expiry.startRead(name);
+      const reply = await this.tryUntilDone(get, maxRetries);
+      if (!(reply instanceof DcacheError) && reply.type === 'get') onRead(reply.version);
+      return;
     }
   }
 
@@ -237,7 +267,7 @@ export class SimClient {
 
   private async performMaking(): Promise<void> {
     const { request, onReply } = this.world.makers.next(this.words);
-    const inWords = rephrase(request, this.words);
+    const inWords = this.rephrased(request);
     const reply = await this.tryUntilDone(inWords.request, 0);
     const outcome = reply instanceof DcacheError ? reply : inWords.meaning(reply);
     if (!(outcome instanceof DcacheError)) onReply(outcome);
@@ -249,11 +279,23 @@ export class SimClient {
     const { expiry, reach } = this.world;
     const onRead = expiry.startRead(key);
     const misses = expiry.expired;
-    const reply = await this.tryUntilDone(request, 0);
+    const script = request.type === 'get' ? this.maybeScripted(request) : undefined;
+    const answer = await this.tryUntilDone(script?.request ?? request, 0);
+    const reply = answer instanceof DcacheError ? answer : (script?.meaning(answer) ?? answer);
     if (reply instanceof DcacheError) return;
+    // A script reports no version, so only its misses can be checked.
+    if (script !== undefined && reply.type === 'get' && reply.value !== null) return;
     if (reply.type === 'get') onRead(reply.value === null ? 0 : reply.version);
     else if (reply.type === 'set' && reply.applied) expiry.onSeen(key, reply.version);
     if (expiry.expired > misses) reach.count('keys seen to expire');
+  }
+
+  private rephrased(request: KvRequest): Rephrased {
+    return this.maybeScripted(request) ?? rephrase(request, this.words);
+  }
+
+  private maybeScripted(request: KvRequest): Rephrased | undefined {
+    return maybeScripted(request, this.words, this.world.parameters.workload.scriptsPercent);
   }
 
   private countSituations({ input }: Operation, result: KvResult): void {

@@ -31,6 +31,8 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
     const keys = world.mode.keysToRead.filter((_, i) => i % clients.length === number);
     void serve(world, client, keys)
       .then(() => (number === 0 ? client.seeOneExpire(MAX_RETRIES) : undefined))
+      .then(() => (number === 0 ? client.seeScriptExpire(false, MAX_RETRIES) : undefined))
+      .then(() => (number === 0 ? client.seeScriptExpire(true, MAX_RETRIES) : undefined))
       .then(() => (number === 0 ? client.checkAbsoluteTime(MAX_RETRIES) : undefined))
       .then(() => unanswered--);
   }

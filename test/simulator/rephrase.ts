@@ -17,6 +17,12 @@ export interface Rephrased {
 const ONE_IN = 5;
 const asTold = (reply: KvReply): KvReply => reply;
 
+/** Turns that share of the requests into scripts. Half of the reads among them are allowed to write. */
+export function maybeScripted(request: KvRequest, prng: Prng, percent: number): Rephrased | undefined {
+  if (percent === 0 || !prng.chance(percent, 100)) return undefined;
+  return asScript(request, prng.chance(1, 2), prng.chance(1, 8), prng.chance(1, 2));
+}
+
 export function rephrase(request: KvRequest, prng: Prng): Rephrased {
   if (!prng.chance(1, ONE_IN)) return { request, meaning: asTold };
   const script = prng.chance(1, 3) ? asScript(request, prng.chance(1, 2), prng.chance(1, 5)) : undefined;

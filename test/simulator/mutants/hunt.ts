@@ -2,15 +2,18 @@
  * Runs seeds until one fails. This is the program into which bin/mutants.mjs builds an injected bug.
  *
  * The arguments are the mode, the first seed and the number of seeds. The mode is one of the cluster simulator's,
- * `group` (one group under random interleavings), `leases` (only leases and maps) or `near` (ecc mode with near
- * readers). The last line of the output is the outcome as JSON.
+ * `group` (one group under random interleavings), `leases` (only leases and maps), `near` (ecc mode with near
+ * readers) or `scripts` (raft mode with scripts that write nothing).
+ * The last line of the output is the outcome as JSON.
  */
 import { isMode } from '../../../src/base/ids.js';
 import { LeaseSimulation } from '../../cluster/lease-simulation.js';
 import { playGroup } from '../../replication/group-play.js';
 import { playHeldUpAck } from '../../replication/held-up-ack.js';
 import { run, type RunReport, runWith } from '../run.js';
+import { Draw } from '../scenario/draw.js';
 import { drawParameters } from '../scenario/parameters.js';
+import { drawRaftParameters } from '../scenario/raft-parameters.js';
 
 export interface HuntOutcome {
   readonly caught: boolean;
@@ -42,10 +45,16 @@ async function noticed(mode: string, seed: number): Promise<string | undefined> 
     });
   }
   if (mode === 'leases') return thrown(() => new LeaseSimulation(seed, { k, m }).run(LEASES_MS));
-  if (!isMode(mode) && mode !== 'near') throw new Error(`${mode} is no mode`);
-  const { verdict } = await (mode === 'near' ? runNear(seed) : run(seed, mode));
+  const { verdict } = await runCluster(mode, seed);
   if (verdict.type === 'passed') return undefined;
   return verdict.type === 'violation' ? verdict.invariant : `${verdict.type}: ${verdict.details.split('\n')[0]}`;
+}
+
+function runCluster(mode: string, seed: number): Promise<RunReport> {
+  if (mode === 'near') return runNear(seed);
+  if (mode === 'scripts') return runWith(seed, drawRaftParameters(new Draw(seed), true));
+  if (!isMode(mode)) throw new Error(`${mode} is no mode`);
+  return run(seed, mode);
 }
 
 /** Few keys, which are all held, and written seldom enough for their copies to live through mishaps. */

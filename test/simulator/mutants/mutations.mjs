@@ -5,7 +5,7 @@
 
 /**
  * @typedef {{file: string, find: string, put: string}} Edit
- * @typedef {{name: string, breaks: string, rare?: boolean, world?: 'group' | 'leases' | 'near'} & (Edit | {edits: readonly Edit[]})} Mutation
+ * @typedef {{name: string, breaks: string, rare?: boolean, world?: 'group' | 'leases' | 'near' | 'scripts'} & (Edit | {edits: readonly Edit[]})} Mutation
  * `rare`: it takes thousands of seeds, so it is hunted only by name, or with --rare.
  */
 
@@ -330,6 +330,45 @@ export const MUTATIONS = [
     file: 'src/actors/data/long-scripts.ts',
     find: 'if (this.inProgress?.script.isOvertaken === true) this.drop();',
     put: 'if (this.inProgress?.script.isOvertaken === true && !this.isReady) this.drop();',
+  },
+  {
+    name: 'read-only-script-unconfirmed',
+    breaks: 'I39: a read-only script runs once its read index is applied',
+    file: 'src/actors/raft-mode/raft-router.ts',
+    find: 'this.unlogged?.runsLocally(pending as PendingScript) === true',
+    put: 'this.unlogged?.runsLocally(pending as PendingScript) === true && !this.unlogged.onConfirmed(pending as PendingScript)',
+  },
+  {
+    name: 'write-free-script-unconfirmed',
+    world: 'scripts',
+    breaks: 'I39: a script that wrote nothing is answered once it is confirmed',
+    file: 'src/actors/raft-mode/unlogged-scripts.ts',
+    find: 'basis.seen.length > 0 && this.maybeConfirm(pending)',
+    put: 'false',
+  },
+  {
+    name: 'read-only-script-expires-keys',
+    world: 'scripts',
+    breaks: 'I39: the clock of a read-only script stops before the next expiry',
+    file: 'src/actors/raft-mode/unlogged-scripts.ts',
+    find: 'Math.min(this.deps.readTimeMs(), store.upkeepDueMs - 1)',
+    put: 'this.deps.readTimeMs()',
+  },
+  {
+    name: 'unlogged-script-expires-keys',
+    world: 'scripts',
+    breaks: 'I39: a script that saw a key expire is logged',
+    file: 'src/actors/raft-mode/script-path.ts',
+    find: 'isWriteFree && unlogged.allHold(seen)',
+    put: 'isWriteFree',
+  },
+  {
+    name: 'unlogged-delete-keeps-miss',
+    world: 'scripts',
+    breaks: 'I39: the delete of a missing key is logged if misses were noted',
+    file: 'src/actors/raft-mode/unlogged-scripts.ts',
+    find: 'if (this.deps.mayHaveNotedMisses()) return false;',
+    put: '',
   },
   {
     name: 'overtaken-directory-adopted',

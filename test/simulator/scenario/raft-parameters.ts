@@ -3,11 +3,11 @@ import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.
 import { strikesOf } from '../fault-counts.js';
 import { drawAddresses } from './address-parameters.js';
 import type { Draw } from './draw.js';
-import { drawFaults, drawStrikes } from './fault-parameters.js';
+import { drawFaults, drawStrikes, type FaultParameters } from './fault-parameters.js';
 import { drawNetwork } from './network-parameters.js';
 import { drawDisk, drawFlow, drawHopMs, drawSnapshots } from './node-parameters.js';
 import type { Parameters, StoreKind } from './parameters.js';
-import { drawWorkload } from './workload-parameters.js';
+import { drawWorkload, type WorkloadParameters } from './workload-parameters.js';
 
 /** Fills up, so that writes are refused. */
 const TIGHT: MemoryRules = { maxBytes: 300_000, policy: 'noeviction' };
@@ -16,10 +16,45 @@ const SPACIOUS: MemoryRules = { maxBytes: 2 ** 26, policy: 'lru' };
 
 const SIZES = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7] as const;
 
-export function drawRaftParameters(draw: Draw): Parameters {
+/** Faults that leave a deposed leader serving clients, with a clock that disagrees with its successor's. */
+const STALE_LEADERS: Partial<FaultParameters> = {
+  minIntervalMs: 200,
+  maxIntervalMs: 1_000,
+  maxDurationMs: 2_500,
+  leaderPercent: 90,
+  kinds: [
+    { fault: 'control thread paused', weight: 2 },
+    { fault: 'node cut off', weight: 1 },
+    { fault: 'leader moved on request', weight: 1 },
+    { fault: 'clock jumped', weight: 1 },
+  ],
+};
+
+/** Impatient clients that mostly send scripts which write nothing (I39). */
+const UNLOGGED_SCRIPTS: Partial<WorkloadParameters> = {
+  clients: 8,
+  keys: 2,
+  maxThinkMs: 20,
+  maxValueBytes: 20,
+  timeoutMs: 300,
+  maxRetries: 1,
+  readPercent: 80,
+  scriptsPercent: 70,
+  expiringPercent: 25,
+  makersPercent: 20,
+  twinsPercent: 0,
+  hashesPercent: 0,
+  databasesPercent: 0,
+};
+
+/** @param isAboutScripts Whether the run sends scripts that write nothing to leaders with stale state. */
+export function drawRaftParameters(
+  draw: Draw,
+  isAboutScripts = draw.percent('scripts under stale leaders', 15),
+): Parameters {
   const nodes = draw.percent('many nodes', 4) ? draw.one('how many', 8, 9) : draw.one('nodes', ...SIZES);
   const safetyMs = draw.one('safety phase', 3_000, 5_000, 8_000);
-  const faults = drawFaults(draw, strikesOf('raft'));
+  const faults = { ...drawFaults(draw, strikesOf('raft')), ...(isAboutScripts && STALE_LEADERS) };
   const store = draw.one<StoreKind>('store', 'segments', 'segments', 'segments', 'map');
   return {
     mode: 'raft',
@@ -37,7 +72,11 @@ export function drawRaftParameters(draw: Draw): Parameters {
     network: drawNetwork(draw),
     addresses: drawAddresses(draw),
     disk: drawDisk(draw),
-    workload: drawWorkload(draw),
+    workload: {
+      ...drawWorkload(draw),
+      scriptsPercent: draw.one('scripts', 0, 0, 40, 80),
+      ...(isAboutScripts && UNLOGGED_SCRIPTS),
+    },
     faults,
     strikes: drawStrikes(draw, faults, nodes, { fromMs: 0, untilMs: safetyMs }),
     maxHopMs: drawHopMs(draw),

@@ -43,6 +43,8 @@ export interface WorkloadParameters {
   readonly hashesPercent: number;
   /** What is done with several databases (databases.ts). */
   readonly databasesPercent: number;
+  /** Operations that are sent as scripts in addition to the usual few. Most of them write nothing (I39). */
+  readonly scriptsPercent: number;
   /** Further clients, who wait for the elements of a list (queues/). */
   readonly queueWorkers: number;
   /** Further clients, who have a near cache (ecc/near-readers.ts); in ecc mode. */
@@ -71,6 +73,7 @@ export function drawWorkload(draw: Draw): WorkloadParameters {
     makersPercent: draw.one('makers', 0, 5, 20),
     hashesPercent: draw.one('hashes', 0, 10, 30),
     databasesPercent: draw.one('databases', 0, 5, 20),
+    scriptsPercent: 0,
     queueWorkers: draw.one('workers of a queue', 0, 0, 1, 4),
     nearReaders: draw.one('near readers', 0, 0, 2),
     maxOperations: Infinity,
