@@ -2,7 +2,7 @@
  * The direction of imports (docs/internals/architecture.md):
  * base <- pure modules <- inner modules <- outer modules <- node <- cli; client and bench stand beside node.
  */
-const pure = 'raft|erasure|compression|order|store|cluster|replication|recovery|compat/features|compat/cluster';
+const pure = 'raft|erasure|compression|types|store|cluster|replication|recovery|compat/features|compat/cluster';
 /** They reach the world through ports only, so that the simulator runs them. */
 const inner = `base|${pure}|actors|service|reports|compat`;
 const outer = 'redis|grpc|http|links|lua|security|disk|threads|metrics|system';
@@ -13,7 +13,7 @@ const mayImport = {
   raft: 'base|raft',
   erasure: 'base|erasure',
   compression: 'base|compression',
-  order: 'base|order',
+  types: 'base|types|store',
   store: 'base|store|erasure|compression',
   cluster: 'base|cluster|raft|compat/features|compat/cluster',
   'compat/features': 'base',

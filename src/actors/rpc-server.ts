@@ -9,12 +9,12 @@
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
-import { type Feature, type Features, featuresOf } from '../compat/features.js';
 import { slotOf } from '../cluster/slots.js';
+import { type Feature, type Features, featuresOf } from '../compat/features.js';
 import { VersionGate } from '../compat/version-gate.js';
-import { Access, usersUnknown, type AuthContext } from '../service/access.js';
 import { Activity } from '../reports/activity/activity.js';
 import { RequestCounts } from '../reports/activity/request-counts.js';
+import { Access, usersUnknown, type AuthContext } from '../service/access.js';
 import { answerTo, type KvAnswer } from '../service/ask.js';
 import { type NumberedPage, numberedScan, numberedScanOf } from '../service/numbered-scan.js';
 import { openCursor, sealCursor } from '../service/sealed-cursor.js';
@@ -30,14 +30,14 @@ import {
   requestBytes,
 } from '../store/requests.js';
 import type { ScanReply } from '../store/scan/scan-page.js';
-import { isLongScript, isScripted } from '../store/scripts.js';
+import { type FastRequest, isLongScript, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
 import { type Counting, pendingOf, type PendingRequest } from './data/pending-request.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
   DataPlane,
-  'ask' | 'tryFastGet' | 'holdable' | 'whenSettled' | 'notServing' | 'shortage'
+  'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'notServing' | 'shortage'
 > {
   /** Undefined until the node knows its cluster. */
   readonly currentView: { readonly clusterId: string | undefined; readonly clusterVersion: number } | undefined;
@@ -186,15 +186,21 @@ export class RpcServer {
    * request.
    * @param forwarded Whether the request comes from another node.
    */
-  tryFastGet(authContext: AuthContext, request: GetRequest, forwarded: boolean): GetReply | undefined {
+  tryFastRead(authContext: AuthContext, request: FastRequest, forwarded: boolean): KvAnswer | undefined {
     const { plane } = this;
-    if (plane.tryFastGet === undefined || authContext.mustWait || !isFitFor(authContext, request)) return undefined;
+    if (plane.tryFastRead === undefined || authContext.mustWait || !isFitFor(authContext, request)) return undefined;
     const startedAtMs = performance.now();
-    const reply = plane.tryFastGet(request);
-    if (reply === undefined) return undefined;
+    const reply = plane.tryFastRead(request);
+    if (reply === undefined || reply.type === 'rejected') return undefined;
     const ms = this.counts.onAnswered(request.type, 'OK', startedAtMs);
     if (!forwarded) this.activity.onReply(request, reply, ms, authContext.address);
     return reply;
+  }
+
+  /** Works like `tryFastRead`, for a get. */
+  tryFastGet(authContext: AuthContext, request: GetRequest, forwarded: boolean): GetReply | undefined {
+    const reply = this.tryFastRead(authContext, request, forwarded);
+    return reply?.type === 'get' ? reply : undefined;
   }
 
   /** Calls the data plane's `whenSettled`, if the client may read the key. */
@@ -319,26 +325,6 @@ export class RpcServer {
     return new Promise((resolve) => this.gate.onceEnabled(feature, () => resolve()));
   }
 
-  /** Whether all nodes support transactions. */
-  get hasTransactions(): boolean {
-    return this.features.transactions;
-  }
-
-  /** Whether all nodes support databases other than 0. */
-  get hasDatabases(): boolean {
-    return this.features.databases;
-  }
-
-  /** Returns whether all nodes support the formats of that cluster version. */
-  hasVersion(version: number): boolean {
-    return this.clusterVersion >= version;
-  }
-
-  /** Resolves when `hasDatabases` holds, or will not hold soon. */
-  untilDatabases(): Promise<void> {
-    return this.untilFeature('databases');
-  }
-
   /**
    * Returns whether a transaction on these keys can execute atomically: they are in the same hash slot, or the cluster
    * is in raft mode.
@@ -448,7 +434,7 @@ function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
  * another node.
  */
 function mayBeDoneLater({ code, retryable }: DcacheError, request: KvRequest): boolean {
-  // LLEN and its kin travel as writes do, and have done nothing whatever became of them.
+  // A read-only script that was forwarded has changed nothing, whatever became of it.
   if (code === 'OUTCOME_UNKNOWN') return isScripted(request) && request.script.readsOnly;
   return retryable && code !== 'SHUTTING_DOWN';
 }

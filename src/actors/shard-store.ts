@@ -13,6 +13,7 @@ import { assert, assertNever } from '../base/assert.js';
 import { ByteSlab } from '../base/bytes.js';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import type { NodeId } from '../base/ids.js';
+import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
 import {
   EMPTY_MAP,
   shardPositionOf,
@@ -21,37 +22,37 @@ import {
   type GroupMember,
   type PartitionName,
 } from '../cluster/map/cluster-map.js';
-import { featuresOf } from '../compat/features.js';
-import { DEFAULT_ECC_TIMINGS } from '../cluster/leases/ecc-timings.js';
 import { shardCountsOf } from '../cluster/placement/shard-counts.js';
 import type { ClusterView } from '../cluster/view.js';
+import { featuresOf } from '../compat/features.js';
 import { ResyncBackoff } from '../recovery/resync-backoff.js';
 import type { GroupImage } from '../replication/group-image.js';
 import { mostPlaces } from '../replication/memory-reserve.js';
 import { type DataMessage, isRoutine } from '../replication/messages.js';
 import { NodeMemory } from '../replication/node-memory.js';
 import { TransferPace } from '../replication/transfer-pace.js';
+import type { Caller, KvReply, KvRequest } from '../store/requests.js';
+import type { FastRequest } from '../store/scripts.js';
 import { STANDARD_LAYOUT } from '../store/segments/layout.js';
-import type { Caller, GetReply, GetRequest, KvRequest } from '../store/requests.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { Compression } from './compression/compression.js';
 import type { PackedTotals } from './compression/packed-writes.js';
-import type { ControlEvent } from './control/events.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
+import type { ControlEvent } from './control/events.js';
 import type { DataPlane, DataStats, EccReport, ScrubRun } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
 import { Reporter, reportOf } from './ecc/data-report.js';
-import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
 import { Checkpoints, type DiskDeps } from './ecc/disk/checkpoints.js';
 import { EccRouter } from './ecc/ecc-router.js';
-import { RestoredImages } from './ecc/restored-images.js';
 import { Leave } from './ecc/leave.js';
 import { LoadMeter } from './ecc/load-meter.js';
 import { LocalGroups } from './ecc/local-groups.js';
 import { MapLog } from './ecc/map-log.js';
+import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
 import { type Holdable, nearRules } from './ecc/partition/near-holds.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
+import { RestoredImages } from './ecc/restored-images.js';
 import { Ticks } from './ecc/ticks.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
 import { guardedScheduler } from './runtime/scheduler.js';
@@ -158,13 +159,14 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     return true;
   }
 
-  tryFastGet(request: GetRequest): GetReply | undefined {
+  tryFastRead(request: FastRequest): KvReply | undefined {
     const name = this.router.partitionOf(request.key);
     const service = name && this.groups?.groups.get(name.group)?.services[name.position];
     if (service === undefined) return undefined;
     if (this.stopped) return undefined;
     try {
-      const reply = service.tryFastGet(request, this.slab);
+      const isPlainGet = request.type === 'get' && request.hash === undefined;
+      const reply = isPlainGet ? service.tryFastGet(request, this.slab) : service.tryFastRead(request);
       if (reply !== undefined) this.readsAtOnce++;
       return reply;
     } catch (error) {

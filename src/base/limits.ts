@@ -39,6 +39,11 @@ export const LIMITS = {
   /** The maximum total size of the strings and tables that a script allocates, whether or not it keeps them. */
   maxScriptMemoryBytes: 16 * MIB,
   /**
+   * Limits the total size of the strings above `maxTransactionBytes` that a script reads whole. Each is copied within one
+   * event-loop iteration.
+   */
+  maxScriptLargeStringBytes: 32 * MIB,
+  /**
    * Limits the keys that a time-sliced script may change or depend on. All of them go into one log entry, which is
    * applied in one event-loop iteration.
    */
@@ -270,6 +275,10 @@ export const LIMITS = {
 assert(LIMITS.maxClientMessageBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits its message');
 assert(LIMITS.maxGroupReadBytes < LIMITS.maxDeliveredBytes, 'a full read of a consumer group can be delivered');
 assert(LIMITS.maxDeliveredBytes < LIMITS.maxValueBytes, 'what is delivered fits a message');
+assert(
+  LIMITS.maxScriptLargeStringBytes + LIMITS.maxTransactionBytes < LIMITS.maxValueBytes,
+  'a script can return the strings that it reads',
+);
 assert(LIMITS.valuePieceBytes <= LIMITS.largeValueBytes, 'a large value is more than one piece');
 assert(
   LIMITS.valuePieceBytes + LIMITS.maxKeyBytes + KIB <= LIMITS.maxAppendBytes,

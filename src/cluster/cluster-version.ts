@@ -7,7 +7,6 @@
  * never falls. From then on, a release that does not support it is refused, both as a peer and on the data directories.
  */
 import type { NodeId } from '../base/ids.js';
-import { FEATURE_VERSIONS } from '../compat/features.js';
 
 /**
  * The features that each cluster version enables. Once a version has been released, any new format belongs to a new
@@ -65,14 +64,6 @@ export interface ClusterVersion {
 
 export const FIRST_CLUSTER_VERSION = 1;
 export const NEWEST_CLUSTER_VERSION: number = Math.max(...CLUSTER_VERSIONS.map(({ version }) => version));
-
-// These aliases remain for redis/ and actors/raft-mode/. New code uses `featuresOf`.
-export const COLLECTIONS_CLUSTER_VERSION: number = FEATURE_VERSIONS.collections;
-export const KEEPS_LARGE_CLUSTER_VERSION: number = FEATURE_VERSIONS.largeValueRetention;
-export const CLOCK_OFFSET_CLUSTER_VERSION: number = FEATURE_VERSIONS.clockOffset;
-export const CONSUMERS_CLUSTER_VERSION: number = FEATURE_VERSIONS.consumerIndexes;
-export const UNSTORABLE_KEYS_CLUSTER_VERSION: number = FEATURE_VERSIONS.unstorableKeys;
-export const LISTED_SCRIPTS_CLUSTER_VERSION: number = FEATURE_VERSIONS.scriptsInTransactions;
 
 export function releaseOf(clusterVersion: number): string {
   return CLUSTER_VERSIONS.find(({ version }) => version === clusterVersion)?.release ?? 'a later one';

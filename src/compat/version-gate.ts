@@ -56,9 +56,7 @@ export class VersionGate {
     if (known !== undefined) return again(known);
     this.onceEnabled(missing, (isEnabled) => {
       if (isEnabled) return again(request);
-      const what = isScripted(request) ? 'scripts' : missing;
-      const needed = `${what} need release ${releaseOf(FEATURE_VERSIONS[missing])} on all nodes`;
-      caller.onFailure(new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`));
+      caller.onFailure(missingFeatureError(missing, isScripted(request) ? 'scripts' : missing));
     });
   }
 
@@ -80,6 +78,12 @@ export class VersionGate {
       (error: unknown) => caller.onFailure(asDcacheError(error)),
     );
   }
+}
+
+/** @param what The plural noun for what was asked. */
+export function missingFeatureError(feature: Feature, what: string = feature): DcacheError {
+  const needed = `${what} need release ${releaseOf(FEATURE_VERSIONS[feature])} on all nodes`;
+  return new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
 }
 
 /** Returns the feature that the request needs and the cluster lacks, among those that cannot be emulated. */

@@ -70,6 +70,8 @@ export class Machine {
   /** The remaining budget of steps and bytes. */
   private steps = Infinity;
   private bytes = Infinity;
+  /** The bytes by which the script may overdraw that budget. */
+  private extraBytes = 0;
   private levels = 0;
   /** The line of each active function call. */
   private calls: number[] = [];
@@ -80,6 +82,7 @@ export class Machine {
    */
   run<Result>(bounds: Bounds, work: () => Result): Result {
     [this.steps, this.bytes, this.levels, this.calls, this.line] = [bounds.steps, bounds.bytes, 0, [], 0];
+    this.extraBytes = 0;
     this.script++;
     // Errors of scripts are thrown often, and where in the interpreter tells nobody anything.
     const { stackTraceLimit } = Error;
@@ -94,6 +97,11 @@ export class Machine {
   /** Resets the limits until the next pause, which is due after `steps` steps. */
   renew(bounds: Bounds, steps: number): void {
     [this.steps, this.bytes, this.pauseBelow] = [bounds.steps, bounds.bytes, bounds.steps - steps];
+  }
+
+  /** Raises the running script's memory limit, also for the slices after the next pause. */
+  allow(bytes: number): void {
+    this.extraBytes += bytes;
   }
 
   get isPauseDue(): boolean {
@@ -139,7 +147,7 @@ export class Machine {
   make(bytes: number): void {
     if (bytes > MOST_STRING_BYTES) throw this.error('string length overflow');
     this.bytes -= bytes;
-    if (this.bytes < 0) throw new Stopped('memory');
+    if (this.bytes + this.extraBytes < 0) throw new Stopped('memory');
     this.step(bytes / BYTES_A_STEP);
   }
 

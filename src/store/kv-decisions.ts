@@ -9,12 +9,12 @@
  */
 import { assertNever } from '../base/assert.js';
 import { DcacheError } from '../base/errors.js';
-import type { Keyspace } from './commands/command.js';
+import type { Collection } from './collection.js';
+import type { StoreKeys } from './commands/command.js';
 import { decideWrite } from './commands/commands.js';
 import { get, inspect } from './commands/get.js';
-import { type Present, storedExpiry } from './commands/write-options.js';
 import { set } from './commands/set.js';
-import type { Collection } from './collection.js';
+import { type Present, storedExpiry } from './commands/write-options.js';
 import { bucketsFor } from './hashes/hash-answers.js';
 import { type HashDraft, stepsFor } from './hashes/hash-draft.js';
 import { editHash, renameHash } from './hashes/hash-edits.js';
@@ -55,7 +55,7 @@ export interface DecisionDeps {
   readonly removesExpired?: boolean;
 }
 
-export class KvDecisions implements Keyspace {
+export class KvDecisions implements StoreKeys {
   private readonly deps: DecisionDeps;
 
   constructor(deps: DecisionDeps) {

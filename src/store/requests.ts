@@ -5,8 +5,8 @@
  */
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { MarkedCounts } from './databases.js';
 import type { Collection } from './collection.js';
+import type { MarkedCounts } from './databases.js';
 import type { Field } from './hashes/fields.js';
 
 /** The condition that must hold on the key's newest value for a write to happen. */
@@ -101,6 +101,8 @@ export interface SeenKey {
  */
 export interface Script {
   readonly program: Uint8Array;
+  /** The approximate size of a program that is encoded only on demand, as for a lone command. */
+  readonly bytes?: number;
   /** Whether the script is forbidden to write. */
   readonly readsOnly: boolean;
 }
@@ -202,7 +204,8 @@ export type ReadRequest =
       /** Requests that the reply for a missing key include a `miss`, on which a set can depend. */
       readonly notesMiss?: true;
     }
-  | { readonly type: 'inspect'; readonly key: Uint8Array }
+  /** `opens` asks for the `reader` of a collection. Only an overlay sets it, on the node that has the key. */
+  | { readonly type: 'inspect'; readonly key: Uint8Array; readonly opens?: boolean }
   | {
       readonly type: 'scan';
       /** The key prefix, which includes a database's mark to scan that database (databases.ts). */
@@ -349,8 +352,6 @@ export type ReadReply =
       readonly value: Uint8Array | null;
       readonly version: number;
       readonly miss?: string;
-      /** Set by an overlay in the reply to a query for no fields. */
-      readonly openCollections?: OpenCollectionCache;
     }
   /** The reply to a get with `pin`. Its owner must release the value or pass it on (`releaseReply`). */
   | { readonly type: 'pinned'; readonly value: PinnedValue; readonly version: number }
@@ -367,6 +368,7 @@ export type ReadReply =
       readonly fieldCount?: number;
       /** The kind of collection; a hash by default. */
       readonly of?: Collection;
+      readonly reader?: FieldReader;
     }
   /** `cursor` is empty after the last page. */
   | { readonly type: 'scan'; readonly entries: readonly ScanEntry[]; readonly cursor: Uint8Array }
@@ -374,11 +376,10 @@ export type ReadReply =
   | { readonly type: 'count'; readonly keys: number; readonly marked?: MarkedCounts }
   | Rejection;
 
-/** A cache in which a command may leave its decoded form of a collection in an overlay, for the next command. */
-export interface OpenCollectionCache {
-  /** A counter that increases with each change to a field. */
-  readonly changeCount: number;
-  opened: unknown;
+/** Reads single fields straight from a stored collection. It is valid until the next change to the store. */
+export interface FieldReader {
+  /** Returns a view of the value, null if there is no such field, or undefined if its bucket is not local and intact. */
+  field(name: Uint8Array): Uint8Array | null | undefined;
 }
 
 /** The usual reply to a get, which holds a copy of the value. */
@@ -480,7 +481,7 @@ export function requestBytes(request: KvRequest): number {
       return request.key.length + changeBytes(request.change);
     case 'transaction': {
       const seen = request.unchanged.reduce((sum, { key }) => sum + key.length + PART_BYTES, 0);
-      const whole = (request.script?.program ?? request.lastDeletes)?.length ?? 0;
+      const whole = request.script?.bytes ?? (request.script?.program ?? request.lastDeletes)?.length ?? 0;
       return request.requests.reduce((sum, part) => sum + requestBytes(part) + PART_BYTES, seen + whole);
     }
     case 'scan':

@@ -1,12 +1,16 @@
 /**
  * This module is the script engine's interface to the executors. The script language is implemented in redis/scripts/.
  */
-import type { ReadKey } from './overlay/transaction-overlay.js';
 import { concatBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import type { RequestOfType } from './keyspace.js';
+import type { ReadKey } from './overlay/transaction-overlay.js';
 import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
 
 export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
+
+/** A request that may be answered on the fast path, if it only reads. */
+export type FastRequest = Extract<KvRequest, { readonly type: 'get' | 'inspect' }> | ScriptedTransaction;
 
 export function isScripted(request: KvRequest): request is ScriptedTransaction {
   return request.type === 'transaction' && request.script !== undefined;
@@ -20,7 +24,7 @@ export function asLongProgram(program: Uint8Array): Uint8Array {
 }
 
 export function isLongScript(request: KvRequest): boolean {
-  return isScripted(request) && request.script.program[0] === LONG_SIGN;
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_SIGN;
 }
 
 /** Returns the error of a node that was assembled without a script engine. */
@@ -32,7 +36,7 @@ export interface ScriptAnswer {
   /** The reply for the client. */
   readonly encodedReply: Uint8Array;
   /** The script's keyspace events. They are omitted while there are no subscribers. */
-  readonly events?: readonly KeyEvent[];
+  readonly events?: readonly KeyEvent[] | undefined;
   /**
    * Whether the script exceeded its limits. None of its effects may remain, so everything since `begin` must run again
    * without it.
@@ -86,6 +90,14 @@ export interface LongScript {
   end(): void;
 }
 
+/** The result of a lone command that has run without an overlay. */
+export interface LoneResult {
+  readonly encodedReply: Uint8Array;
+  /** The one write that it comes down to, which must be executed in the same event-loop iteration. */
+  readonly write: RequestOfType<'change-hash'> | undefined;
+  readonly events: readonly KeyEvent[] | undefined;
+}
+
 /** Runs scripts, one at a time, on a private copy of their keys. */
 export interface ScriptEngine {
   /**
@@ -101,6 +113,12 @@ export interface ScriptEngine {
    * @param keys Gets of the keys that the script has declared.
    */
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer;
+  /**
+   * The fast path for a program that is one small command on one collection. It needs no `begin`, and changes nothing.
+   * Returns undefined for any other program.
+   * @throws KeyNeeded
+   */
+  runLone(request: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined;
   /** Like `begin` followed by `run`, but runs alongside other scripts. */
   beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript;
   /** Returns why the text is not a valid script, or undefined if it is. */

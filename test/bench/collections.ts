@@ -8,12 +8,13 @@
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { Prng } from '../../src/base/prng.js';
 import { median } from '../../src/bench/measure/statistics.js';
 import { redisVersion, startRedisServers } from '../../src/bench/rivals/redis.js';
-import { CommandsOnAStore } from '../redis/collections/commands-on-a-store.js';
+import { COMMANDS } from '../../src/redis/commands/command-table.js';
+import { requestsOf } from '../../src/redis/exec/direct-command.js';
 import { UNHURRIED } from '../kv-conformance/processes.js';
+import { CommandsOnAStore } from '../redis/collections/commands-on-a-store.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 
@@ -95,8 +96,10 @@ class Subject {
 
   /** The way that it takes in a node. */
   run(words: readonly string[]): void {
-    const plan = COMMANDS.get(words[0] ?? '')?.plan?.(words.slice(1).map((word) => Buffer.from(word)));
-    const fails = plan?.requests.some((request) => this.store.cache.answer(request).type === 'rejected');
+    const command = COMMANDS.get(words[0] ?? '');
+    const args = words.slice(1).map((word) => Buffer.from(word));
+    const requests = command?.isDirect === true ? requestsOf(command, args) : undefined;
+    const fails = requests?.some((request) => this.store.cache.answer(request).type === 'rejected');
     if (fails ?? this.store.run(words).startsWith('-')) throw new Error(`${words[0]} was refused`);
   }
 

@@ -4,7 +4,7 @@ import ts from 'typescript';
 import { expect, test } from 'vitest';
 
 /** Programs that have the package as a dependency, and know no more than its types. */
-const PROJECT = join(import.meta.dirname, '../types');
+const PROJECT = join(import.meta.dirname, 'programs');
 
 interface Mistake {
   readonly line: number;

@@ -4,7 +4,6 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
-import { WITNESSES } from '../../src/redis/scripts/command-events.js';
 import { testNearCache } from '../client/near/on-a-cluster.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
@@ -49,13 +48,6 @@ test('the scripts have every command', () => {
   const others = ['quit', 'info', 'command', 'time'];
   for (const { name, group } of COMMANDS.values()) if (group === 'pubsub') others.push(name);
   expect([...COMMANDS.keys()].filter((name) => !asked.has(name) && !others.includes(name))).toEqual([]);
-});
-
-test('each command that decides what it writes says which events it has', () => {
-  const deciding = [...COMMANDS.values()].filter(
-    ({ plan, handler, flags }) => !plan && handler && flags.includes('write'),
-  );
-  expect(deciding.map(({ name }) => name).filter((name) => !WITNESSES.has(name))).toEqual([]);
 });
 
 describe.each(SHAPES)('in %s', (_, shape) => {

@@ -39,9 +39,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     if (isTogether) expect(reply).toBe('*1 +OK');
     else expect(reply).toMatch(/^-CROSSSLOT Keys in request don't hash to the same slot: give them a common hash tag/);
     expect(await ask('GET b')).toEqual([isTogether ? '$5 moved' : '$1 2']);
-    expect(await ask('WATCH a', 'MULTI', 'SET a 2', 'FLUSHALL', 'EXEC')).toContain(
-      '-ERR after WATCH a transaction can contain only single-key commands; nothing was changed',
-    );
+    expect(await ask('WATCH a', 'MULTI', 'SET a 2', 'FLUSHALL', 'EXEC')).toContain('*2 +OK +OK');
+    expect(await ask('DBSIZE')).toEqual([':0']);
   });
 
   test('MSETNX is for keys that are together', async () => {

@@ -2,11 +2,11 @@
  * Expresses an operation as a Lua script that reads and then writes. Any interleaving between the two would show in the
  * history.
  */
-import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
-import { encodeProgram } from '../../src/redis/scripts/program.js';
 import { assert } from '../../src/base/assert.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
+import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
+import { encodeProgram } from '../../src/redis/scripts/program.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { asLongProgram, type ScriptEngine } from '../../src/store/scripts.js';
 import type { KeyWatch } from '../../src/store/watch/key-watch.js';
@@ -20,6 +20,7 @@ export function scriptsOf(watch: KeyWatch): ScriptEngine {
   return {
     begin: (...all) => SHARED.begin(...all),
     run: (script, keys) => SHARED.run(script, keys),
+    runLone: (...all) => SHARED.runLone(...all),
     faultOf: (text) => SHARED.faultOf(text),
     changes: () => SHARED.changes(),
     get seen() {

@@ -6,6 +6,7 @@
 import { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
+import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
 import { asDcacheError } from '../../src/base/errors.js';
 import type { Mode } from '../../src/base/ids.js';
 import type { Logger } from '../../src/base/log.js';
@@ -14,11 +15,11 @@ import type { Prng } from '../../src/base/prng.js';
 import type { NodeReport } from '../../src/cluster/discovery/directory.js';
 import type { Founder, NodeIdentity } from '../../src/cluster/membership/node-identity.js';
 import type { ClusterView } from '../../src/cluster/view.js';
-import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
 import { TopologyUpdates, topologyOf } from '../../src/service/topology.js';
 import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
+import { execute } from '../support/callers.js';
 import type { WallClock } from './clock.js';
 import { CrashedInWrite, type SimDisk } from './disk.js';
 import type { FaultCounts } from './fault-counts.js';
@@ -31,7 +32,6 @@ import type { Parameters } from './scenario/parameters.js';
 import type { SimMode, SimPlane } from './sim-mode.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import { MachineClock, SimThread } from './thread.js';
-import { execute } from '../support/callers.js';
 
 /** What a process that ends gives its sockets to send what they hold. */
 const LAST_ANSWERS_MS = 5;
@@ -209,7 +209,7 @@ export class Life implements PeerListener {
 
   execute(request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {
     // As the RPC server does.
-    const known = request.type === 'get' ? this.plane.tryFastGet?.(request) : undefined;
+    const known = request.type === 'get' ? this.plane.tryFastRead?.(request) : undefined;
     return known === undefined ? execute(this.plane, request, timeoutMs, forwarded) : Promise.resolve(known);
   }
 

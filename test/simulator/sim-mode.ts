@@ -2,8 +2,6 @@
  * Abstracts what differs between dcache's modes in a simulation: the data side of a process, the faults and the
  * invariants. Each run has one implementation, from raft-mode.ts or ecc/ecc-mode.ts.
  */
-import type { KvInput, KvResult } from '../checker/kv-model.js';
-import type { HistoryEvent } from '../checker/recorder.js';
 import type { ControlActor } from '../../src/actors/control/control-actor.js';
 import type { ControlOptions, ControlDeps, ControlRequests } from '../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
@@ -11,9 +9,11 @@ import type { DataPlane } from '../../src/actors/data/data-plane.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Heartbeat } from '../../src/cluster/leases/heartbeat.js';
 import type { NodeIdentity } from '../../src/cluster/membership/node-identity.js';
-import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { PeerMessage } from '../../src/raft/messages.js';
+import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import type { KeyWatch } from '../../src/store/watch/key-watch.js';
+import type { KvInput, KvResult } from '../checker/kv-model.js';
+import type { HistoryEvent } from '../checker/recorder.js';
 import type { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
 import type { FaultKind } from './fault-counts.js';
@@ -23,7 +23,7 @@ import type { SimThread } from './thread.js';
 /** The data side of one life, on its main thread. */
 export type SimPlane = Pick<
   DataPlane,
-  'ask' | 'tryFastGet' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
+  'ask' | 'tryFastRead' | 'holdable' | 'whenSettled' | 'onEvents' | 'leave' | 'drain' | 'stop' | 'map'
 >;
 
 export interface PlaneDeps {

@@ -6,7 +6,8 @@ import type { DcacheError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
 import type { TransferReport } from '../../recovery/transfer-watch.js';
-import type { Caller, GetReply, GetRequest, KvRequest } from '../../store/requests.js';
+import type { Caller, KvReply, KvRequest } from '../../store/requests.js';
+import type { FastRequest } from '../../store/scripts.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { PackedTotals } from '../compression/packed-writes.js';
 import type { ControlEvent } from '../control/events.js';
@@ -22,7 +23,7 @@ export interface DataPlane {
    * The fast path for a valid read that need not wait. Undefined means that the caller must use `ask`, as it always
    * must in raft mode.
    */
-  tryFastGet?(request: GetRequest): GetReply | undefined;
+  tryFastRead?(request: FastRequest): KvReply | undefined;
   /**
    * For a key just read on the fast path in this step, returns the means to promise a near cache that the value stays
    * current.

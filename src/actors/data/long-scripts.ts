@@ -46,6 +46,10 @@ export class LongScripts {
     this.onProgress = onProgress;
   }
 
+  get isInProgress(): boolean {
+    return this.inProgress !== undefined;
+  }
+
   /** Whether a script has finished and is waiting for `take`. */
   get isReady(): boolean {
     return this.inProgress?.outcome !== undefined;

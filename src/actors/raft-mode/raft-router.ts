@@ -9,12 +9,8 @@
 import { assertNever } from '../../base/assert.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
-import {
-  CLOCK_OFFSET_CLUSTER_VERSION,
-  COLLECTIONS_CLUSTER_VERSION,
-  KEEPS_LARGE_CLUSTER_VERSION,
-} from '../../cluster/cluster-version.js';
 import type { ClusterView } from '../../cluster/view.js';
+import { featuresOf } from '../../compat/features.js';
 import type { Entry } from '../../raft/types.js';
 import { answerTo } from '../../service/ask.js';
 import type { LogTime } from '../../store/log/log-clock.js';
@@ -28,14 +24,14 @@ import type { Compression } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
 import type { ControlEvent } from '../control/events.js';
 import { LongScripts } from '../data/long-scripts.js';
+import type { PendingRequest } from '../data/pending-request.js';
+import type { PieceSizes } from '../data/piece-sizes.js';
+import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
 import { RaftModeClock } from './raft-mode-clock.js';
 import { ReadPath, type PendingRead } from './read-path.js';
-import type { PendingRequest } from '../data/pending-request.js';
-import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
 import { ScriptPath } from './script-path.js';
 import type { StateMachine } from './state-machine.js';
 import { type PendingScript, UnloggedScripts } from './unlogged-scripts.js';
-import type { PieceSizes } from '../data/piece-sizes.js';
 import { WritePath, type BatchHeader, type PendingWrite, type Proposal } from './write-path.js';
 
 /** A read-index request that is unanswered for this long is repeated. */
@@ -131,7 +127,7 @@ export class Router extends RequestRouter<RouterDeps> {
     this.clock = new RaftModeClock(deps.stateMachine.store, {
       wallMs: deps.wallMs,
       monotonicMs: () => deps.scheduler.nowMs(),
-      mayLogOffset: () => (this.view?.clusterVersion ?? 0) >= CLOCK_OFFSET_CLUSTER_VERSION,
+      mayLogOffset: () => featuresOf(this.view?.clusterVersion).clockOffset,
     });
     const { store } = deps.stateMachine;
     const pack = (write: KeyWrite): KeyWrite => deps.compression?.writes.of(write) ?? write;
@@ -159,9 +155,11 @@ export class Router extends RequestRouter<RouterDeps> {
         long: new LongScripts(deps.scheduler, () => this.flushLater()),
         nextIndex: () => stateMachine.appliedIndex + 1,
         knowsCollections: () => stateMachine.store.memoryRules.knowsCollections === true,
-        propose: (request, timeoutMs, caller) => {
+        propose: (request, timeoutMs, caller, mustBeFirst) => {
           const pending = this.pending.accept(request, timeoutMs, false, caller);
-          if (pending !== undefined) this.writes.addFirst(pending as PendingWrite);
+          if (pending === undefined) return;
+          if (mustBeFirst) this.writes.addFirst(pending as PendingWrite);
+          else this.writes.addFirstInEntry(pending as PendingWrite);
         },
       });
     }
@@ -496,12 +494,12 @@ export class Router extends RequestRouter<RouterDeps> {
   /** The memory rules for all replicas, restricted to what all of their releases support. */
   private get memoryRules(): MemoryRules {
     const { maxBytes, policy } = this.deps.memoryRules;
-    const version = this.view?.clusterVersion ?? 0;
+    const features = featuresOf(this.view?.clusterVersion);
     return {
       maxBytes,
       policy,
-      ...(version >= KEEPS_LARGE_CLUSTER_VERSION && policy === 'lru' && { keepsLarge: true }),
-      ...(version >= COLLECTIONS_CLUSTER_VERSION && { knowsCollections: true }),
+      ...(features.largeValueRetention && policy === 'lru' && { keepsLarge: true }),
+      ...(features.collections && { knowsCollections: true }),
     };
   }
 

@@ -8,9 +8,9 @@
 import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
 import { withLastDeletes } from '../../store/log/last-deletes.js';
 import type { LogTime } from '../../store/log/log-clock.js';
+import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
 import {
   type Caller,
   type KeyEvent,
@@ -32,8 +32,8 @@ export interface ScriptPathDeps {
   readonly read: ReadKey;
   /** Returns the corresponding setting of the store's `MemoryRules`. */
   knowsCollections(): boolean;
-  /** Proposes a request ahead of the queued writes. */
-  propose(request: KvRequest, timeoutMs: number, caller: Caller): void;
+  /** Proposes a request ahead of the queued writes. Without `mustBeFirst`, it passes only those in its own entry. */
+  propose(request: KvRequest, timeoutMs: number, caller: Caller, mustBeFirst: boolean): void;
   /** Schedules another call of `run`. */
   runLater(): void;
 }
@@ -55,6 +55,8 @@ export class ScriptPath {
   /** The keys of scripts whose transaction is in flight. */
   private readonly busy = new Set<string>();
   private overtaken = false;
+  /** Scripts that a concurrent write has overtaken. Their next attempt goes first, so that they cannot starve. */
+  private readonly repeated = new WeakSet<PendingScript>();
   /**
    * Scripts whose shared transaction was rejected, or that were stopped after another's writes. Each runs alone, so
    * that a producer does not make a consumer fail.
@@ -221,7 +223,7 @@ export class ScriptPath {
     for (const key of keys) this.busy.add(key);
     for (const pending of scripts) pending.mayHaveApplied = true;
     const timeoutMs = Math.max(...scripts.map((pending) => pending.timeoutMs));
-    this.deps.propose(request, timeoutMs, {
+    const caller: Caller = {
       onReply: (reply) => {
         const isDone = reply.type === 'transaction' && reply.replies !== null;
         settle((pending, place) => {
@@ -230,6 +232,7 @@ export class ScriptPath {
         });
         if (isDone) return;
         this.overtaken = true;
+        for (const pending of scripts) this.repeated.add(pending);
         this.waiting.unshift(...scripts);
       },
       onFailure: (error: DcacheError) => {
@@ -241,7 +244,9 @@ export class ScriptPath {
         });
         this.waiting.unshift(...scripts);
       },
-    });
+    };
+    const mustBeFirst = request.atIndex !== undefined || scripts.some((pending) => this.repeated.has(pending));
+    this.deps.propose(request, timeoutMs, caller, mustBeFirst);
   }
 }
 

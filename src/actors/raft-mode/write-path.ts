@@ -11,8 +11,9 @@ import { assertNever } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { DropReason } from '../../raft/messages.js';
-import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../store/log/write-batch.js';
 import { NotedMisses } from '../../store/kv-decisions.js';
+import type { LoggedWrite } from '../../store/log/logged-writes.js';
+import { encodeWriteBatch, WRITE_OVERHEAD_BYTES, type WriteBatch } from '../../store/log/write-batch.js';
 import {
   requestBytes,
   type KeyWrite,
@@ -21,10 +22,9 @@ import {
   type WriteReply,
   type WriteRequest,
 } from '../../store/requests.js';
-import type { LoggedWrite } from '../../store/log/logged-writes.js';
 import type { PendingRequest } from '../data/pending-request.js';
-import { UploadQueue, type UploadStep } from './upload-queue.js';
 import { PIECE_SIZES, type PieceSizes } from '../data/piece-sizes.js';
+import { UploadQueue, type UploadStep } from './upload-queue.js';
 
 export type PendingWrite = PendingRequest<WriteRequest>;
 
@@ -110,6 +110,17 @@ export class WritePath {
   /** Queues a write ahead of the others. */
   addFirst(write: PendingWrite): void {
     this.queue.unshift(write);
+  }
+
+  /**
+   * Queues a write ahead of the others if they all share one entry, and otherwise behind them, so that it never becomes
+   * visible before any of them (I40).
+   */
+  addFirstInEntry(write: PendingWrite): void {
+    let bytes = write.bytes + WRITE_OVERHEAD_BYTES;
+    for (const queued of this.queue) bytes += queued.bytes + WRITE_OVERHEAD_BYTES;
+    if (bytes <= LIMITS.maxAppendBytes) this.queue.unshift(write);
+    else this.queue.push(write);
   }
 
   /** Whether a proposal of this term has not been applied yet. */

@@ -3,12 +3,12 @@
  * all base64 if any of them is not text.
  */
 import { presentValue } from '../../base/bytes.js';
-import { type Element, elementsIn, fieldsOfNew } from '../../redis/collections/in-hand.js';
+import { finished } from '../../base/paced.js';
 import { doubleText, parseDouble } from '../../redis/resp/doubles.js';
 import type { Collection } from '../../store/collection.js';
 import { encodeFields, type Field } from '../../store/hashes/fields.js';
+import { type Element, elementsIn, fieldsOfNew } from '../../types/elements.js';
 import { inBase64, presentFields, RecordProblem } from './fields.js';
-import { finished } from '../../redis/exec/pacing.js';
 
 export const KINDS_WITH_ELEMENTS = ['set', 'zset', 'list'] as const;
 type OfElements = (typeof KINDS_WITH_ELEMENTS)[number];

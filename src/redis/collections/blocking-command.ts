@@ -2,14 +2,23 @@
 import { DcacheError } from '../../base/errors.js';
 import type { Finding } from '../../service/waiting/waits.js';
 import { isStorableKey } from '../../store/requests.js';
-import { type Command, CommandError, type CommandGroup, WRONG_TYPE } from '../exec/command.js';
+import {
+  type Command,
+  CommandError,
+  type CommandGroup,
+  type CommandRow,
+  toCommand,
+  WRONG_TYPE,
+} from '../exec/command.js';
+import type { Handler } from '../exec/handler.js';
 import { keysAmong } from '../exec/key-arguments.js';
+import { runHandler, YIELDED } from '../exec/run-command.js';
 import { failureReply } from '../resp/error-replies.js';
-import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
 import type { Reply } from '../resp/replies.js';
-import { type HandlerRow, handlerCommand, runHandler, YIELDED } from './collection-command.js';
+import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
 
-export interface BlockingRow extends HandlerRow {
+export interface BlockingRow extends CommandRow {
+  readonly handler: Handler;
   /** Returns the keys that the command waits on. */
   readonly waitsFor?: (args: readonly Buffer[]) => readonly Buffer[];
   /** Returns the arguments of the same command for just one of its keys. */
@@ -25,13 +34,13 @@ const TIME_IS_OVER: Reply = { type: 'no-array' };
 
 export function blockingCommand(group: CommandGroup, row: BlockingRow): Command {
   const { waitsFor, withOne, timeout, handler, ...rest } = row;
-  const command = handlerCommand(group, {
+  const command = toCommand(group, {
     ...rest,
     flags: [...row.flags, 'blocking'],
     isBarrier: true,
-    handler: (args, context) => {
+    handler: (context, args) => {
       timeoutIn(timeout(args));
-      return handler(args, context);
+      return handler(context, args);
     },
     run: async (client, args) => {
       const waitMs = timeoutIn(timeout(args));

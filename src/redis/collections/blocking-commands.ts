@@ -1,16 +1,19 @@
 /** Defines the blocking commands for lists and sorted sets. */
+import type { Paced } from '../../base/paced.js';
+import type { End } from '../../types/list.js';
 import { arg, type Command, keysBehind, NO_KEYS } from '../exec/command.js';
+import type { CommandContext } from '../exec/handler.js';
+import type { Reply } from '../resp/replies.js';
 import { type BlockingRow, blockingCommand } from './blocking-command.js';
-import type { CommandHandler, HandlerContext } from '../exec/plan.js';
+import { endAmong, moveElement, popFirst, popFromAny } from './list-commands.js';
 import { popFirstScored, popFromAnySortedSet, type ScoreEnd, scoreReply } from './sorted-set-commands.js';
-import { type End, endAmong, moveElement, popFirst, popFromAny } from './list-commands.js';
 
 const last = (args: readonly Buffer[]): Buffer | undefined => args.at(-1);
 const lists = { keys: [1, -2, 1], since: '2.0.0', usage: 'key [key ...] timeout' } as const;
 
 const popping = (end: End) =>
-  function* (args: readonly Buffer[], context: HandlerContext): CommandHandler {
-    const popped = yield* popFirst(args.slice(0, -1), end, 1, context);
+  function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+    const popped = yield* popFirst(context, args.slice(0, -1), end, 1);
     return popped === undefined ? { type: 'no-array' } : [popped.name, popped.elements[0] ?? null];
   };
 
@@ -49,7 +52,7 @@ const LISTS: readonly BlockingRow[] = [
     timeout: last,
     withOne: (args) => args,
     waitsFor: (args) => args.slice(0, 1),
-    handler: (args) => moveElement(arg(args, 0), arg(args, 1), [endAmong(args, 2), endAmong(args, 3)]),
+    handler: (context, args) => moveElement(context, args, [endAmong(args, 2), endAmong(args, 3)]),
   },
   {
     name: 'brpoplpush',
@@ -62,7 +65,7 @@ const LISTS: readonly BlockingRow[] = [
     timeout: last,
     withOne: (args) => args,
     waitsFor: (args) => args.slice(0, 1),
-    handler: (args) => moveElement(arg(args, 0), arg(args, 1), ['right', 'left']),
+    handler: (context, args) => moveElement(context, args, ['right', 'left']),
   },
   {
     name: 'blmpop',
@@ -76,7 +79,7 @@ const LISTS: readonly BlockingRow[] = [
     withOne: withCounted,
     findKeys: keysBehind(1),
     delivers: 'wholeCount',
-    handler: (args, context) => popFromAny(args.slice(1), context),
+    handler: (context, args) => popFromAny(context, args.slice(1)),
   },
 ];
 
@@ -86,8 +89,8 @@ function withCounted(args: readonly Buffer[], key: Buffer): readonly Buffer[] {
 }
 
 const poppingMember = (end: ScoreEnd) =>
-  function* (args: readonly Buffer[], context: HandlerContext): CommandHandler {
-    const popped = yield* popFirstScored(args.slice(0, -1), end, 1, context);
+  function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+    const popped = yield* popFirstScored(context, args.slice(0, -1), end, 1);
     const [first] = popped?.taken ?? [];
     return popped && first ? [popped.name, first.member, scoreReply(first.score)] : { type: 'no-array' };
   };
@@ -127,7 +130,7 @@ const SORTED_SETS: readonly BlockingRow[] = [
     withOne: withCounted,
     findKeys: keysBehind(1),
     delivers: 'wholeCount',
-    handler: (args, context) => popFromAnySortedSet(args.slice(1), context),
+    handler: (context, args) => popFromAnySortedSet(context, args.slice(1)),
   },
 ];
 

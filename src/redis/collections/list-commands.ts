@@ -1,16 +1,15 @@
-/**
- * Implements the list commands. A list's elements are kept in a counted B-tree (order/counted-btree.ts), of which a
- * command reads and writes only the pages that it needs.
- */
+/** Implements the list commands (types/list.ts). */
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { announce, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
-import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS } from '../../store/requests.js';
+import { type End, List } from '../../types/list.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandFlag,
+  type CommandRow,
   integer,
   integerFrom,
   keysBehind,
@@ -18,110 +17,18 @@ import {
   NO_KEYS,
   positive,
   syntaxError,
+  type RepeatedElements,
+  toCommand,
   word,
 } from '../exec/command.js';
-import { announce, ITEMS_A_PIECE } from '../exec/pacing.js';
-import { ask, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
-import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import { type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { type HandlerRow, handlerCommand } from './collection-command.js';
-import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { countIn, CountedBTree, ROOT_NAME } from '../../order/counted-btree.js';
+import { countingElements } from './field-reads.js';
 import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom'];
 const NO_ARRAY: Reply = { type: 'no-array' };
-
-export type End = 'left' | 'right';
-
-export class List {
-  /** Exposed only for `openCollection`. */
-  readonly draft: CollectionDraft;
-  readonly order: Order;
-
-  private constructor(draft: CollectionDraft, order: Order) {
-    this.draft = draft;
-    this.order = order;
-  }
-
-  static open(key: Uint8Array): Steps<List> {
-    return openCollection(key, 'list', List.read);
-  }
-
-  private static *read(this: void, draft: CollectionDraft): Steps<List> {
-    return new List(draft, yield* CountedBTree.open(draft, { isSorted: false }));
-  }
-
-  get length(): number {
-    return this.order.count;
-  }
-
-  *push(end: End, elements: readonly Uint8Array[]): Steps<void> {
-    for (const [i, element] of elements.entries()) {
-      yield* this.insert(end === 'left' ? 0 : this.length, element);
-      if ((i + 1) % ITEMS_A_PIECE === 0) yield;
-    }
-  }
-
-  *insert(place: number, element: Uint8Array): Steps<void> {
-    yield* this.order.insert(place, element);
-  }
-
-  /** Removes `count` elements from one end and returns them, outermost first. */
-  *pop(end: End, count: number): Steps<Uint8Array[]> {
-    if (end === 'left') return yield* this.remove(0, count);
-    return (yield* this.remove(Math.max(0, this.length - count), this.length)).reverse();
-  }
-
-  *remove(from: number, to: number): Steps<Uint8Array[]> {
-    return yield* this.order.remove(from, to);
-  }
-
-  discard(from: number, to: number): Steps<number> {
-    return this.order.discard(from, to);
-  }
-
-  *slice(from: number, to: number): Steps<Uint8Array[]> {
-    // Nothing is made of them.
-    yield* announce((Math.min(to, this.length) - from) / 4);
-    return yield* this.order.slice(from, to);
-  }
-
-  /**
-   * Returns the indexes of an element in the order found, searching from one end.
-   * @param mostRead The maximum number of elements examined.
-   */
-  *find(element: Uint8Array, { from, count, mostRead = Infinity }: Search): Steps<number[]> {
-    const found: number[] = [];
-    const last = Math.min(this.length, mostRead);
-    for (let read = 0, pausesAt = ITEMS_A_PIECE; read < last && found.length < count;) {
-      const place = from === 'left' ? read : this.length - 1 - read;
-      const { page, first } = yield* this.order.pageAt(place);
-      const step = from === 'left' ? 1 : -1;
-      for (let at = place - first; at >= 0 && at < page.length && read < last; at += step, read++) {
-        if (page.equals(at, element)) found.push(first + at);
-      }
-      if (read < pausesAt) continue;
-      pausesAt = read + ITEMS_A_PIECE;
-      yield;
-      const next = from === 'left' ? read : this.length - pausesAt;
-      if (found.length < count && read < last) yield* this.order.readAhead(next, next + ITEMS_A_PIECE);
-    }
-    return found.slice(0, count);
-  }
-
-  *save(): Steps<void> {
-    this.order.save();
-    yield* this.draft.save();
-  }
-}
-
-interface Search {
-  readonly from: End;
-  readonly count: number;
-  readonly mostRead?: number;
-}
 
 /** @throws CommandError unless the argument is LEFT or RIGHT. */
 export function endAmong(args: readonly Buffer[], index: number): End {
@@ -133,58 +40,78 @@ export function endAmong(args: readonly Buffer[], index: number): End {
 /** Resolves a list index, where a negative index counts from the end. */
 const placeIn = (length: number, index: number): number => (index < 0 ? length + index : index);
 
-const pushing = (end: End, onlyIfThere = false) =>
-  function* ([key = EMPTY_BYTES, ...elements]: readonly Uint8Array[]): CommandHandler {
-    const list = yield* List.open(key);
+const PUSH_EVENTS = { left: 'lpush', right: 'rpush' } as const;
+const POP_EVENTS = { left: 'lpop', right: 'rpop' } as const;
+
+/**
+ * A push that splits a page also rewrites the element before it. LPUSHX and RPUSHX are not split, because a consumer
+ * could empty the list between two steps.
+ */
+const PUSHED: RepeatedElements = { start: () => 1, width: 1, copies: 2, reply: 'last' };
+
+const pushing = (end: End, onlyIfThere = false): Handler =>
+  function* (context, args) {
+    const key = arg(args, 0);
+    const list = List.open(context.keyspace, key);
     if (onlyIfThere && list.length === 0) return 0;
-    yield* list.push(end, elements);
-    yield* list.save();
+    yield* list.pushAll(end, args.slice(1));
+    list.save();
+    context.notify('l', PUSH_EVENTS[end], key);
     return list.length;
   };
 
-const popping = (end: End) =>
-  function* (args: readonly Buffer[], { quota }: HandlerContext): CommandHandler {
-    if (args.length > 2) throw new CommandError(`ERR wrong number of arguments for '${end[0]}pop' command`);
+const popping = (end: End): Handler =>
+  function* (context, args) {
+    if (args.length > 2) throw new CommandError(`ERR wrong number of arguments for '${POP_EVENTS[end]}' command`);
     const count = args.length < 2 ? undefined : positive(arg(args, 1));
-    const list = yield* List.open(arg(args, 0));
-    if (list.length === 0) return count === undefined ? null : NO_ARRAY;
-    const gone = yield* list.pop(end, count === undefined ? 1 : quota.grant(Math.min(count, list.length)));
-    yield* list.save();
-    return count === undefined ? (gone[0] ?? null) : gone;
+    const elements = yield* popFrom(context, arg(args, 0), end, count ?? 1);
+    return count === undefined ? (elements?.[0] ?? null) : (elements ?? NO_ARRAY);
   };
 
-function* at(args: readonly Buffer[]): CommandHandler {
-  const index = integer(arg(args, 1));
-  const list = yield* List.open(arg(args, 0));
-  const place = placeIn(list.length, index);
-  return (yield* list.slice(place, place + 1))[0] ?? null;
+/** Returns undefined if there is no such list. */
+function* popFrom(context: CommandContext, key: Uint8Array, end: End, count: number): Paced<Uint8Array[] | undefined> {
+  const list = List.open(context.keyspace, key);
+  if (list.length === 0) return undefined;
+  const granted = context.quota.grant(Math.min(count, list.length));
+  if (granted === 0) return [];
+  const elements = granted === 1 ? [list.pop(end) ?? EMPTY_BYTES] : yield* list.popMany(end, granted);
+  list.save();
+  notifyRemoval(context, 'l', POP_EVENTS[end], key, list.length);
+  return elements;
 }
 
-/** Converts the inclusive start and stop arguments into a half-open range. */
-function rangeIn(length: number, args: readonly Buffer[]): readonly [from: number, to: number] {
-  const from = Math.max(0, placeIn(length, integer(arg(args, 1))));
-  const to = Math.min(length, placeIn(length, integer(arg(args, 2))) + 1);
+const at: Handler = ({ keyspace }, args) => {
+  const list = List.open(keyspace, arg(args, 0));
+  return list.length === 0 ? null : (list.at(placeIn(list.length, integer(arg(args, 1)))) ?? null);
+};
+
+/** Converts an inclusive start and stop into a half-open range. */
+function rangeIn(length: number, start: number, stop: number): readonly [from: number, to: number] {
+  const from = Math.max(0, placeIn(length, start));
+  const to = Math.min(length, placeIn(length, stop) + 1);
   return from < to ? [from, to] : [0, 0];
 }
 
-function* range(args: readonly Buffer[]): CommandHandler {
-  rangeIn(0, args);
-  const list = yield* List.open(arg(args, 0));
-  return yield* list.slice(...rangeIn(list.length, args));
-}
+const range: Handler = ({ keyspace }, args) => {
+  const [start, stop] = [integer(arg(args, 1)), integer(arg(args, 2))];
+  const list = List.open(keyspace, arg(args, 0));
+  const [from, to] = rangeIn(list.length, start, stop);
+  return list.slice(from, to);
+};
 
-function* trim(args: readonly Buffer[]): CommandHandler {
-  rangeIn(0, args);
-  const list = yield* List.open(arg(args, 0));
-  const [from, to] = rangeIn(list.length, args);
-  if (from === to) {
-    yield { type: 'delete', key: arg(args, 0), condition: ALWAYS };
-    return OK;
+function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const [key, start, stop] = [arg(args, 0), integer(arg(args, 1)), integer(arg(args, 2))];
+  const list = List.open(context.keyspace, key);
+  if (list.length === 0) return OK;
+  const [from, to] = rangeIn(list.length, start, stop);
+  if (from === to) context.keyspace.ask({ type: 'delete', key, condition: ALWAYS });
+  else {
+    yield* announce(list.length - (to - from));
+    yield* list.discard(to, list.length);
+    yield* list.discard(0, from);
+    list.save();
   }
-  yield* announce(list.length - (to - from));
-  yield* list.discard(to, list.length);
-  yield* list.discard(0, from);
-  yield* list.save();
+  notifyRemoval(context, 'l', 'ltrim', key, to - from);
   return OK;
 }
 
@@ -202,45 +129,48 @@ const TRIM_IN_STEPS: Removal = {
   reply: () => OK,
 };
 
-function* setAt(args: readonly Buffer[]): CommandHandler {
-  const list = yield* List.open(arg(args, 0));
+function setAt(context: CommandContext, args: readonly Buffer[]): Reply {
+  const list = List.open(context.keyspace, arg(args, 0));
   if (list.length === 0) throw new CommandError('ERR no such key');
   const place = placeIn(list.length, integer(arg(args, 1)));
   if (place < 0 || place >= list.length) throw new CommandError('ERR index out of range');
-  yield* list.discard(place, place + 1);
-  yield* list.insert(place, arg(args, 2));
-  yield* list.save();
+  list.removeAt(place);
+  list.insert(place, arg(args, 2));
+  list.save();
+  context.notify('l', 'lset', arg(args, 0));
   return OK;
 }
 
-function* insertBeside(args: readonly Buffer[]): CommandHandler {
+function* insertBeside(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const where = word(args, 1);
   if (where !== 'before' && where !== 'after') throw syntaxError();
-  const list = yield* List.open(arg(args, 0));
+  const list = List.open(context.keyspace, arg(args, 0));
   if (list.length === 0) return 0;
   const [place] = yield* list.find(arg(args, 2), { from: 'left', count: 1 });
   if (place === undefined) return -1;
-  yield* list.insert(where === 'before' ? place : place + 1, arg(args, 3));
-  yield* list.save();
+  list.insert(where === 'before' ? place : place + 1, arg(args, 3));
+  list.save();
+  context.notify('l', 'linsert', arg(args, 0));
   return list.length;
 }
 
-function* removeEqual(args: readonly Buffer[]): CommandHandler {
+function* removeEqual(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const count = integer(arg(args, 1));
-  const list = yield* List.open(arg(args, 0));
+  const list = List.open(context.keyspace, arg(args, 0));
   const from = count < 0 ? 'right' : 'left';
   const places = yield* list.find(arg(args, 2), { from, count: count === 0 ? Infinity : Math.abs(count) });
-  // From the end, so that the places before stay what they are.
+  // Removing from the end keeps the remaining indexes valid.
   if (from === 'left') places.reverse();
   for (const [i, place] of places.entries()) {
-    yield* list.discard(place, place + 1);
+    list.removeAt(place);
     if ((i + 1) % ITEMS_A_PIECE === 0) yield;
   }
-  yield* list.save();
+  list.save();
+  if (places.length > 0) notifyRemoval(context, 'l', 'lrem', arg(args, 0), list.length);
   return places.length;
 }
 
-function* position(args: readonly Buffer[]): CommandHandler {
+function* position(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   let rank = 1;
   let count: number | undefined;
   let mostRead = 0;
@@ -257,7 +187,7 @@ function* position(args: readonly Buffer[]): CommandHandler {
   if (rank < -MAX_INT64) throw new CommandError('ERR value is out of range');
   const skipped = Math.abs(rank) - 1;
   const wanted = count === 0 ? Infinity : (count ?? 1);
-  const list = yield* List.open(arg(args, 0));
+  const list = List.open(context.keyspace, arg(args, 0));
   const from = rank < 0 ? 'right' : 'left';
   const most = mostRead === 0 ? Infinity : mostRead;
   const found = yield* list.find(arg(args, 1), { from, count: skipped + wanted, mostRead: most });
@@ -268,32 +198,35 @@ function* position(args: readonly Buffer[]): CommandHandler {
 const NO_RANK =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 
-export function* moveElement(from: Uint8Array, to: Uint8Array, ends: readonly [End, End]): CommandHandler {
-  const source = yield* List.open(from);
+/** Moves an element from the list at the first argument to the list at the second. */
+export function moveElement(
+  context: CommandContext,
+  args: readonly Buffer[],
+  [taken, given]: readonly [End, End],
+): Reply {
+  const [from, to] = [arg(args, 0), arg(args, 1)];
+  const source = List.open(context.keyspace, from);
   if (source.length === 0) return null;
-  const isSame = Buffer.compare(from, to) === 0;
-  const target = isSame ? source : yield* List.open(to);
-  const [element = EMPTY_BYTES] = yield* source.pop(ends[0], 1);
-  yield* target.push(ends[1], [element]);
-  // A list that becomes empty in between would lose its time to live.
-  if (!isSame) yield* source.save();
-  yield* target.save();
+  const target = from.equals(to) ? source : List.open(context.keyspace, to);
+  const element = source.pop(taken) ?? EMPTY_BYTES;
+  target.push(given, element);
+  source.save();
+  target.save();
+  context.notify('l', PUSH_EVENTS[given], to);
+  notifyRemoval(context, 'l', POP_EVENTS[taken], from, source.length);
   return element;
 }
 
 /** Pops from the first non-empty list, and returns its name with the elements. Returns undefined if all are empty. */
 export function* popFirst(
+  context: CommandContext,
   keys: readonly Uint8Array[],
   end: End,
   count: number,
-  { quota }: HandlerContext,
-): Steps<Popped | undefined> {
+): Paced<Popped | undefined> {
   for (const key of keys) {
-    const list = yield* List.open(key);
-    if (list.length === 0) continue;
-    const elements = yield* list.pop(end, quota.grant(Math.min(count, list.length)));
-    yield* list.save();
-    return { name: nameOf(key), elements };
+    const elements = yield* popFrom(context, key, end, count);
+    if (elements !== undefined) return { name: nameOf(key), elements };
   }
   return undefined;
 }
@@ -304,7 +237,7 @@ interface Popped {
 }
 
 /** Handles the arguments `numkeys key [key ...] LEFT|RIGHT [COUNT count]`. */
-export function* popFromAny(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+export function* popFromAny(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const numbered = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const [direction, ...options] = args.slice(1 + numbered);
   const end = endAmong([direction ?? Buffer.alloc(0)], 0);
@@ -313,14 +246,9 @@ export function* popFromAny(args: readonly Buffer[], context: HandlerContext): C
     if (options.length !== 2 || word(options, 0) !== 'count') throw syntaxError();
     count = integerFrom(1, arg(options, 1), 'count should be greater than 0');
   }
-  const popped = yield* popFirst(args.slice(1, 1 + numbered), end, count, context);
+  const popped = yield* popFirst(context, args.slice(1, 1 + numbered), end, count);
   return popped === undefined ? NO_ARRAY : [popped.name, popped.elements];
 }
-
-const length = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names: [ROOT_NAME], of: 'list' } }, ({ value }) =>
-    countIn(valuesIn(value, 1)[0]),
-  );
 
 const ROWS: readonly CommandRow[] = [
   {
@@ -330,11 +258,9 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Returns the length of a list',
-    plan: length,
+    isDirect: true,
+    handler: countingElements('list'),
   },
-];
-
-const COURSES: readonly HandlerRow[] = [
   {
     name: 'lpush',
     arity: -3,
@@ -342,6 +268,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.0.0',
     usage: 'key element [element ...]',
     summary: 'Prepends elements one by one, and returns the new length',
+    elements: PUSHED,
     handler: pushing('left'),
   },
   {
@@ -351,6 +278,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.0.0',
     usage: 'key element [element ...]',
     summary: 'Appends elements, and returns the new length',
+    elements: PUSHED,
     handler: pushing('right'),
   },
   {
@@ -453,7 +381,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '6.2.0',
     usage: 'source destination <LEFT | RIGHT> <LEFT | RIGHT>',
     summary: 'Pops an element from one list and pushes it onto another, or onto the same list',
-    handler: (args) => moveElement(arg(args, 0), arg(args, 1), [endAmong(args, 2), endAmong(args, 3)]),
+    handler: (context, args) => moveElement(context, args, [endAmong(args, 2), endAmong(args, 3)]),
   },
   {
     name: 'rpoplpush',
@@ -463,7 +391,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.2.0',
     usage: 'source destination',
     summary: 'LMOVE from RIGHT to LEFT',
-    handler: (args) => moveElement(arg(args, 0), arg(args, 1), ['right', 'left']),
+    handler: (context, args) => moveElement(context, args, ['right', 'left']),
   },
   {
     name: 'lmpop',
@@ -481,7 +409,6 @@ const COURSES: readonly HandlerRow[] = [
 
 export const LIST_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('list', row)),
-  ...COURSES.map((row) => handlerCommand('list', row)),
   removingCommand(
     'list',
     {

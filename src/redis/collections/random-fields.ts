@@ -4,13 +4,12 @@
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { pageIn } from '../../store/hashes/hash-answers.js';
+import type { Keyspace } from '../../store/keyspace.js';
 import { CommandError, wrongType } from '../exec/command.js';
-import { ITEMS_A_PIECE, mapPaced, type Paced } from '../exec/pacing.js';
-import { asked } from '../exec/plan.js';
-import type { Steps } from './collection-draft.js';
 
 /**
  * The approximate size of a bucket. If the draws would read as much as the whole collection, it is read once instead.
@@ -27,21 +26,26 @@ const below = (count: number): number => Math.floor(Math.random() * count);
  * Works like `randomFields` with a positive count, also for a collection too large to read in one request. In that case
  * it scans from a random position: the scan order follows the hash of the names, so any stretch of it is a fair sample.
  */
-export function* distinctRandomFields(key: Uint8Array, of: 'hash' | 'set', count: number): Steps<readonly Field[]> {
-  const { fieldCount = 0, valueBytes } = yield* asked({ type: 'inspect', key });
-  if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes) return yield* randomFields(key, of, count);
+export function* distinctRandomFields(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  of: 'hash' | 'set',
+  count: number,
+): Paced<readonly Field[]> {
+  const { fieldCount = 0, valueBytes } = keyspace.ask({ type: 'inspect', key });
+  if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes)
+    return yield* randomFields(keyspace, key, of, count);
   const wanted = Math.min(count, fieldCount);
   const picked = new Map<string, Field>();
   let [from, wraps] = [below(SCAN_END), 0];
   do {
     const limit = Math.min(Math.max(1, wanted - picked.size), LIMITS.maxScanPage);
-    const { next, fields } = pageIn(
-      (yield* asked({ type: 'get', key, hash: { type: 'page', from, limit, of } })).value,
-    );
+    const { next, fields } = pageIn(keyspace.ask({ type: 'get', key, hash: { type: 'page', from, limit, of } }).value);
     const fresh = fields.filter(({ name }) => !picked.has(toLatin1(name)));
     for (const field of yield* pickedAmong(fresh, wanted - picked.size)) picked.set(toLatin1(field.name), field);
     if (next === 0) wraps++;
     from = next;
+    yield;
   } while (picked.size < wanted && wraps < 2);
   return [...picked.values()];
 }
@@ -50,22 +54,27 @@ export function* distinctRandomFields(key: Uint8Array, of: 'hash' | 'set', count
  * @param count The number of distinct fields, or all if there are fewer. A negative count returns exactly that many,
  *   possibly with repeats.
  */
-export function* randomFields(key: Uint8Array, of: 'hash' | 'set', count: number): Steps<readonly Field[]> {
-  const { found, fieldCount, valueBytes, of: held = 'hash' } = yield* asked({ type: 'inspect', key });
+export function* randomFields(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  of: 'hash' | 'set',
+  count: number,
+): Paced<readonly Field[]> {
+  const { found, fieldCount, valueBytes, of: held = 'hash' } = keyspace.ask({ type: 'inspect', key });
   if (!found) return [];
   if (fieldCount === undefined || held !== of) throw wrongType();
   const wanted = Math.abs(count);
   if (wanted * DRAW_BYTES < valueBytes && 2 * wanted < fieldCount) {
     const drawn = new Map<string | number, Field>();
     for (let draw = 0; drawn.size < wanted && draw < wanted * MOST_DRAWS; draw++) {
-      const { value } = yield* asked({ type: 'get', key, hash: { type: 'some', at: below(SCAN_END), of } });
+      const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'some', at: below(SCAN_END), of } });
       const fields = fieldsIn(value ?? EMPTY_BYTES);
       const field = fields[below(fields.length)];
       if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
     }
     if (drawn.size === wanted) return [...drawn.values()];
   }
-  const { value } = yield* asked({ type: 'get', key, hash: { type: 'all', of } });
+  const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'all', of } });
   return yield* pickedAmong(yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
 }
 

@@ -1,20 +1,24 @@
 /** Implements HSCAN, SSCAN and ZSCAN, which iterate over a collection's fields a page at a time. */
+import { matchesGlob } from '../../base/glob.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { pageIn } from '../../store/hashes/hash-answers.js';
+import type { Keyspace } from '../../store/keyspace.js';
 import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
-import { matchesGlob } from '../../base/glob.js';
-import { ask, type Plan } from '../exec/plan.js';
+import type { Handler } from '../exec/handler.js';
+import type { Reply } from '../resp/replies.js';
 
 const DEFAULT_COUNT = 10;
 
-/** @param itemsOf Returns the reply items for a field, name first, or none for an internal field. */
-export function scanFields(
-  args: readonly Buffer[],
-  of: Collection,
-  itemsOf: (field: Field) => readonly Uint8Array[],
-): Plan {
+/** Returns the reply items for a field, name first, or none for an internal field. */
+type ItemsOf = (field: Field) => readonly Uint8Array[];
+
+export function scanning(of: Collection, itemsOf: ItemsOf): Handler {
+  return ({ keyspace }, args) => scan(keyspace, args, of, itemsOf);
+}
+
+function scan(keyspace: Keyspace, args: readonly Buffer[], of: Collection, itemsOf: ItemsOf): Reply {
   const cursor = arg(args, 1).toString('latin1');
   if (!/^\d{1,20}$/.test(cursor)) throw new CommandError('ERR invalid cursor');
   let pattern: Buffer | undefined;
@@ -34,13 +38,11 @@ export function scanFields(
   }
   const from = Math.min(Number(cursor), 2 ** 32);
   const hash = { type: 'page', from, limit: Math.min(count, LIMITS.maxScanPage), of } as const;
-  return ask({ type: 'get', key: arg(args, 0), hash }, ({ value }) => {
-    const { next, fields } = pageIn(value);
-    const told = fields.flatMap((field) => {
-      const items = omitsValues ? [field.name] : itemsOf(field);
-      const [name] = items;
-      return name !== undefined && (pattern === undefined || matchesGlob(pattern, name)) ? items : [];
-    });
-    return [String(next), told];
+  const { next, fields } = pageIn(keyspace.ask({ type: 'get', key: arg(args, 0), hash }).value);
+  const found = fields.flatMap((field) => {
+    const items = omitsValues ? [field.name] : itemsOf(field);
+    const [name] = items;
+    return name !== undefined && (pattern === undefined || matchesGlob(pattern, name)) ? items : [];
   });
+  return [String(next), found];
 }

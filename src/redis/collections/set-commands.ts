@@ -1,17 +1,17 @@
 /** Implements the set commands. A set is stored as a hash whose fields have no values. */
 import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
-import type { KvAnswer } from '../../service/ask.js';
+import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
-import { valuesIn } from '../../store/hashes/hash-answers.js';
-import type { HashChange, FieldQuery } from '../../store/requests.js';
-import { ALWAYS } from '../../store/requests.js';
+import type { AnswerTo, Keyspace } from '../../store/keyspace.js';
+import type { HashChange } from '../../store/requests.js';
 import {
   ALL_KEYS,
   arg,
   type Command,
   CommandError,
   type CommandFlag,
+  type CommandRow,
   int64,
   integerFrom,
   keysBehind,
@@ -19,18 +19,15 @@ import {
   NO_KEYS,
   positive,
   syntaxError,
+  COUNTED_ELEMENTS,
+  toCommand,
   word,
-  wrongType,
 } from '../exec/command.js';
-import { repliedFields } from '../resp/large-replies.js';
-import { filterPaced, forEachPaced, mapPaced, type Paced } from '../exec/pacing.js';
-import { ask, asked, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
-import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import { clearDestination, type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
-import { type HandlerRow, handlerCommand } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
+import { counting, fieldValues, listingAll } from './field-reads.js';
 import { distinctRandomFields, randomFields } from './random-fields.js';
-import { scanFields } from './scan-fields.js';
+import { scanning } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
@@ -45,15 +42,16 @@ const adding = (members: readonly Uint8Array[]): HashChange => ({
   ...SET,
 });
 
-const change = (args: readonly Buffer[], what: HashChange): Plan =>
-  ask({ type: 'change-hash', key: arg(args, 0), change: what }, ({ count }) => count);
+const change = (keyspace: Keyspace, key: Uint8Array, what: HashChange): AnswerTo<'change-hash'> =>
+  keyspace.ask({ type: 'change-hash', key, change: what });
 
-function areMembers(args: readonly Buffer[], toReply: (found: readonly number[]) => Reply): Plan {
-  const names = args.slice(1);
-  const hash: FieldQuery = { type: 'fields', names, ...SET };
-  return ask({ type: 'get', key: arg(args, 0), hash }, ({ value }) =>
-    toReply(valuesIn(value, names.length).map((found) => (found === null ? 0 : 1))),
-  );
+/** Returns 1 for each of `members` that is in the set, and 0 for the others. */
+const areMembers = (keyspace: Keyspace, key: Uint8Array, members: readonly Uint8Array[]): number[] =>
+  fieldValues(keyspace, key, members, 'set').map((found) => (found === null ? 0 : 1));
+
+function remove(context: CommandContext, event: string, key: Uint8Array, names: readonly Uint8Array[]): void {
+  // Version 0 means that the set is gone.
+  notifyRemoval(context, 's', event, key, change(context.keyspace, key, { type: 'remove', names, ...SET }).version);
 }
 
 function* membersIn(fields: Uint8Array | null): Generator<Uint8Array> {
@@ -61,62 +59,51 @@ function* membersIn(fields: Uint8Array | null): Generator<Uint8Array> {
   while (cursor.next()) yield cursor.name;
 }
 
-export function* readAll(key: Uint8Array): Steps<Uint8Array[]> {
-  const { value } = yield* asked({ type: 'get', key, hash: { type: 'all', ...SET } });
+export function* readAll(keyspace: Keyspace, key: Uint8Array): Paced<Uint8Array[]> {
+  const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'all', ...SET } });
   return yield* mapPaced(membersIn(value), (member) => member);
 }
 
-const allMembers = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'get', key: arg(args, 0), hash: { type: 'all', ...SET }, pin: true }, (answer: KvAnswer) => {
-    const value = answer.type === 'pinned' || answer.type === 'get' ? answer.value : null;
-    return repliedFields(value ?? EMPTY_BYTES, 'members', (fields) => setOf(membersIn(fields)));
-  });
-
-const length = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'inspect', key: arg(args, 0) }, ({ found, fieldCount, of }) => {
-    if (found && of !== 'set') throw wrongType();
-    return fieldCount ?? 0;
-  });
-
-function* sample(key: Uint8Array, count: number): Steps<Uint8Array[]> {
-  return (yield* randomFields(key, 'set', count)).map(({ name }) => name);
+function* sample(keyspace: Keyspace, key: Uint8Array, count: number): Paced<Uint8Array[]> {
+  return (yield* randomFields(keyspace, key, 'set', count)).map(({ name }) => name);
 }
 
-function* random(args: readonly Buffer[]): CommandHandler {
+function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   if (args.length > 2) throw syntaxError();
   const key = arg(args, 0);
-  if (args.length < 2) return (yield* sample(key, 1))[0] ?? null;
+  if (args.length < 2) return (yield* sample(context.keyspace, key, 1))[0] ?? null;
   const count = int64(arg(args, 1));
   if (count < -MAX_INT64) {
     throw new CommandError(`ERR value is out of range, value must between ${-MAX_INT64} and ${MAX_INT64}`);
   }
-  return yield* sample(key, Number(count));
+  return yield* sample(context.keyspace, key, Number(count));
 }
 
-function* pop(args: readonly Buffer[], { quota }: HandlerContext): CommandHandler {
+function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   if (args.length > 2) throw syntaxError();
   const key = arg(args, 0);
   const count = args.length < 2 ? undefined : positive(arg(args, 1));
-  const { fieldCount = 0 } = yield* asked({ type: 'inspect', key });
-  const granted = count === undefined ? 1 : quota.grant(Math.min(count, fieldCount));
-  const gone = (yield* distinctRandomFields(key, 'set', granted)).map(({ name }) => name);
-  if (gone.length > 0) yield* asked({ type: 'change-hash', key, change: { type: 'remove', names: gone, ...SET } });
+  const { fieldCount = 0 } = context.keyspace.ask({ type: 'inspect', key });
+  const granted = count === undefined ? 1 : context.quota.grant(Math.min(count, fieldCount));
+  const gone = (yield* distinctRandomFields(context.keyspace, key, 'set', granted)).map(({ name }) => name);
+  if (gone.length > 0) remove(context, 'spop', key, gone);
   return count === undefined ? (gone[0] ?? null) : setOf(gone);
 }
 
-function* move(args: readonly Buffer[]): CommandHandler {
+const move: Handler = (context, args) => {
+  const { keyspace } = context;
   const [from, to, member] = [arg(args, 0), arg(args, 1), arg(args, 2)];
-  if (!(yield* asked({ type: 'inspect', key: from })).found) return 0;
-  const hash: FieldQuery = { type: 'fields', names: [member], ...SET };
-  const { value } = yield* asked({ type: 'get', key: from, hash });
-  // Also that the other one is a set.
-  yield* asked({ type: 'get', key: to, hash });
-  if (valuesIn(value, 1)[0] === null) return 0;
+  if (!keyspace.ask({ type: 'inspect', key: from }).found) return 0;
+  // Both reads also check the types.
+  const [[isInSource], [isInTarget]] = [areMembers(keyspace, from, [member]), areMembers(keyspace, to, [member])];
+  if (isInSource === 0) return 0;
   if (from.equals(to)) return 1;
-  yield* asked({ type: 'change-hash', key: to, change: adding([member]) });
-  yield* asked({ type: 'change-hash', key: from, change: { type: 'remove', names: [member], ...SET } });
+  remove(context, 'srem', from, [member]);
+  if (isInTarget === 1) return 1;
+  change(keyspace, to, adding([member]));
+  context.notify('s', 'sadd', to);
   return 1;
-}
+};
 
 /** Combines sets whose members are Latin-1 strings. */
 type Combine = (sets: readonly LargeMap<true>[]) => Paced<Iterable<string>>;
@@ -131,31 +118,31 @@ const difference: Combine = ([first = new LargeMap<true>(), ...others]) =>
 const intersection: Combine = ([first = new LargeMap<true>(), ...others]) =>
   filterPaced(first.keys(), (member) => others.every((set) => set.has(member)));
 
-function* combined(keys: readonly Buffer[], combine: Combine): Steps<Uint8Array[]> {
+function* combined(keyspace: Keyspace, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
   const sets: LargeMap<true>[] = [];
   for (const key of keys) {
     const set = new LargeMap<true>();
-    yield* forEachPaced(yield* readAll(key), (member) => set.set(toLatin1(member), true));
+    yield* forEachPaced(yield* readAll(keyspace, key), (member) => set.set(toLatin1(member), true));
     sets.push(set);
   }
   return yield* mapPaced(yield* combine(sets), fromLatin1);
 }
 
 const combining = (combine: Combine) =>
-  function* (keys: readonly Buffer[]): CommandHandler {
-    return setOf(yield* combined(keys, combine));
+  function* (context: CommandContext, keys: readonly Buffer[]): Paced<Reply> {
+    return setOf(yield* combined(context.keyspace, keys, combine));
   };
 
-const storing = (combine: Combine) =>
-  function* ([target, ...keys]: readonly Buffer[]): CommandHandler {
-    const key = arg([target ?? Buffer.alloc(0)], 0);
-    const members = yield* combined(keys, combine);
-    yield* asked({ type: 'delete', key, condition: ALWAYS });
-    if (members.length > 0) yield* asked({ type: 'change-hash', key, change: adding(members) });
+const storing = (name: string, combine: Combine): Handler =>
+  function* (context, args) {
+    const key = arg(args, 0);
+    const members = yield* combined(context.keyspace, args.slice(1), combine);
+    clearDestination(context, 's', name, key, members.length);
+    if (members.length > 0) change(context.keyspace, key, adding(members));
     return members.length;
   };
 
-function* intersectionCount(args: readonly Buffer[]): CommandHandler {
+function* intersectionCount(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const count = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   if (count > args.length - 1) throw new CommandError("ERR Number of keys can't be greater than number of args");
   const options = args.slice(1 + count);
@@ -164,7 +151,7 @@ function* intersectionCount(args: readonly Buffer[]): CommandHandler {
     if (options.length !== 2 || word(options, 0) !== 'limit') throw syntaxError();
     limit = integerFrom(0, arg(options, 1), "LIMIT can't be negative");
   }
-  const { length: found } = yield* combined(args.slice(1, 1 + count), intersection);
+  const { length: found } = yield* combined(context.keyspace, args.slice(1, 1 + count), intersection);
   return limit === 0 ? found : Math.min(found, limit);
 }
 
@@ -176,7 +163,9 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key member [member ...]',
     summary: 'Adds members to a set, and returns the number of new ones',
-    plan: (args) => change(args, adding(args.slice(1))),
+    elements: COUNTED_ELEMENTS,
+    isDirect: true,
+    handler: ({ keyspace }, args) => change(keyspace, arg(args, 0), adding(args.slice(1))).count,
   },
   {
     name: 'srem',
@@ -185,7 +174,10 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key member [member ...]',
     summary: 'Removes members, and returns how many existed; an empty set is deleted',
-    plan: (args) => change(args, { type: 'remove', names: args.slice(1), ...SET }),
+    elements: COUNTED_ELEMENTS,
+    isDirect: true,
+    handler: ({ keyspace }, args) =>
+      change(keyspace, arg(args, 0), { type: 'remove', names: args.slice(1), ...SET }).count,
   },
   {
     name: 'sismember',
@@ -194,7 +186,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key member',
     summary: 'Checks whether a member is in a set',
-    plan: (args) => areMembers(args, ([found = 0]) => found),
+    isDirect: true,
+    handler: ({ keyspace }, args) => areMembers(keyspace, arg(args, 0), args.slice(1))[0] ?? 0,
   },
   {
     name: 'smismember',
@@ -203,7 +196,8 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: 'key member [member ...]',
     summary: 'Checks several members',
-    plan: (args) => areMembers(args, (found) => found),
+    isDirect: true,
+    handler: ({ keyspace }, args) => areMembers(keyspace, arg(args, 0), args.slice(1)),
   },
   {
     name: 'scard',
@@ -212,7 +206,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Returns the number of members',
-    plan: length,
+    isDirect: true,
+    handler: counting('set'),
   },
   {
     name: 'smembers',
@@ -221,7 +216,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Returns all members',
-    plan: allMembers,
+    isDirect: true,
+    handler: listingAll('set', 'members', (fields) => setOf(fields.map(({ name }) => name))),
   },
   {
     name: 'sscan',
@@ -230,11 +226,9 @@ const ROWS: readonly CommandRow[] = [
     since: '2.8.0',
     usage: 'key cursor [MATCH pattern] [COUNT count]',
     summary: 'Iterates over the members; a member that exists throughout the scan is returned once',
-    plan: (args) => scanFields(args, 'set', ({ name }) => [name]),
+    isDirect: true,
+    handler: scanning('set', ({ name }) => [name]),
   },
-];
-
-const COURSES: readonly HandlerRow[] = [
   {
     name: 'srandmember',
     arity: -2,
@@ -302,7 +296,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.0.0',
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SUNION, and returns its size',
-    handler: storing(union),
+    handler: storing('sunionstore', union),
   },
   {
     name: 'sinterstore',
@@ -312,7 +306,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.0.0',
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SINTER',
-    handler: storing(intersection),
+    handler: storing('sinterstore', intersection),
   },
   {
     name: 'sdiffstore',
@@ -322,7 +316,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.0.0',
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SDIFF',
-    handler: storing(difference),
+    handler: storing('sdiffstore', difference),
   },
   {
     name: 'sintercard',
@@ -337,7 +331,4 @@ const COURSES: readonly HandlerRow[] = [
   },
 ];
 
-export const SET_COMMANDS: readonly Command[] = [
-  ...ROWS.map((row) => toCommand('set', row)),
-  ...COURSES.map((row) => handlerCommand('set', row)),
-];
+export const SET_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('set', row));

@@ -4,9 +4,11 @@
  * others.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
 import { databaseOf, keyIn } from '../../store/databases.js';
-import { valuesIn } from '../../store/hashes/hash-answers.js';
-import { ALWAYS } from '../../store/requests.js';
+import type { Keyspace } from '../../store/keyspace.js';
+import { List } from '../../types/list.js';
+import { SortedSet } from '../../types/sorted-set.js';
 import {
   arg,
   type Command,
@@ -15,18 +17,17 @@ import {
   NO_KEYS,
   ONE_KEY,
   syntaxError,
+  toCommand,
+  unlessWrongType,
   word,
   wrongType,
 } from '../exec/command.js';
-import { ITEMS_A_PIECE, mapPaced, sortPaced } from '../exec/pacing.js';
-import { asked, type CommandHandler } from '../exec/plan.js';
+import { clearDestination, type CommandContext } from '../exec/handler.js';
+import { runHandler } from '../exec/run-command.js';
+import { scatterGather } from '../exec/scatter-gather.js';
 import type { Reply } from '../resp/replies.js';
-import { handlerCommand, runHandler } from './collection-command.js';
-import { scatterGather } from './scatter-gather.js';
-import type { Steps } from './collection-draft.js';
-import { List } from './list-commands.js';
+import { fieldValues } from './field-reads.js';
 import { readAll } from './set-commands.js';
-import { SortedSet } from './sorted-set.js';
 
 interface Options {
   readonly by?: Buffer;
@@ -62,16 +63,16 @@ function optionsIn(args: readonly Buffer[]): Options {
 }
 
 /** Returns the elements in their stored order. A set is sorted by bytes, as Redis does for scripts and STORE. */
-function* elementsOf(key: Uint8Array): Steps<readonly Uint8Array[]> {
-  const { found, of } = yield* asked({ type: 'inspect', key });
+function* elementsOf(keyspace: Keyspace, key: Uint8Array): Paced<readonly Uint8Array[]> {
+  const { found, of } = keyspace.ask({ type: 'inspect', key });
   if (!found) return [];
-  if (of === 'set') return yield* sortPaced(yield* readAll(key), (a, b) => Buffer.compare(a, b));
+  if (of === 'set') return yield* sortPaced(yield* readAll(keyspace, key), (a, b) => Buffer.compare(a, b));
   if (of === 'list') {
-    const list = yield* List.open(key);
+    const list = List.open(keyspace, key);
     return yield* list.slice(0, list.length);
   }
   if (of !== 'zset') throw wrongType();
-  const set = yield* SortedSet.open(key);
+  const set = SortedSet.open(keyspace, key);
   return yield* mapPaced(yield* set.slice(0, set.count), ({ member }) => member);
 }
 
@@ -79,7 +80,7 @@ function* elementsOf(key: Uint8Array): Steps<readonly Uint8Array[]> {
  * Reads the key whose name is the pattern with its star replaced by the element. Text after an arrow names a hash
  * field.
  */
-function* lookedUp(source: Uint8Array, pattern: Buffer, element: Uint8Array): Steps<Uint8Array | null> {
+function lookedUp(keyspace: Keyspace, source: Uint8Array, pattern: Buffer, element: Uint8Array): Uint8Array | null {
   if (pattern.toString('latin1') === ITSELF) return element;
   const star = pattern.indexOf(STAR);
   if (star < 0) return null;
@@ -89,12 +90,8 @@ function* lookedUp(source: Uint8Array, pattern: Buffer, element: Uint8Array): St
   const name = Buffer.concat([pattern.subarray(0, star), element, pattern.subarray(star + 1, end)]);
   if (name.length === 0) return null;
   const key = keyIn(databaseOf(source), name);
-  const { found, fieldCount, of = 'hash' } = yield* asked({ type: 'inspect', key });
-  if (!found || hasField !== (fieldCount !== undefined) || (hasField && of !== 'hash')) return null;
-  if (!hasField) return (yield* asked({ type: 'get', key })).value;
-  const names = [pattern.subarray(arrow + ARROW.length)];
-  const { value } = yield* asked({ type: 'get', key, hash: { type: 'fields', names } });
-  return valuesIn(value, 1)[0] ?? null;
+  if (!hasField) return unlessWrongType(() => keyspace.ask({ type: 'get', key }).value);
+  return unlessWrongType(() => fieldValues(keyspace, key, [pattern.subarray(arrow + ARROW.length)])[0] ?? null);
 }
 
 interface Weighed {
@@ -103,8 +100,8 @@ interface Weighed {
   readonly number: number;
 }
 
-function* weigh(source: Uint8Array, element: Uint8Array, { by, isAlpha }: Options): Steps<Weighed> {
-  const text = by === undefined ? element : yield* lookedUp(source, by, element);
+function weigh(keyspace: Keyspace, source: Uint8Array, element: Uint8Array, { by, isAlpha }: Options): Weighed {
+  const text = by === undefined ? element : lookedUp(keyspace, source, by, element);
   if (isAlpha) return { element, text, number: 0 };
   const written = Buffer.from(text ?? '0').toString('latin1');
   const number = /^\s*[+-]?(?:inf(?:inity)?|\d+\.?\d*(?:e[+-]?\d+)?|\.\d+(?:e[+-]?\d+)?)$|^$/i.test(written)
@@ -120,34 +117,38 @@ function compare(a: Weighed, b: Weighed, isAlpha: boolean): number {
   return Buffer.compare(a.text, b.text);
 }
 
-function* inOrder(source: Uint8Array, options: Options): Steps<readonly Uint8Array[]> {
-  const elements = yield* elementsOf(source);
+function* sortedElements(keyspace: Keyspace, source: Uint8Array, options: Options): Paced<readonly Uint8Array[]> {
+  const elements = yield* elementsOf(keyspace, source);
   const { by, isDescending, isAlpha } = options;
   // Weights that do not differ: the order stays, or is turned round.
   if (by !== undefined && !by.includes(STAR)) return isDescending ? [...elements].reverse() : elements;
   const weighed: Weighed[] = [];
-  for (const element of elements) if (weighed.push(yield* weigh(source, element, options)) % ITEMS_A_PIECE === 0) yield;
+  for (const element of elements)
+    if (weighed.push(weigh(keyspace, source, element, options)) % ITEMS_A_PIECE === 0) yield;
   const sorted = yield* sortPaced(weighed, (a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
   return yield* mapPaced(sorted, ({ element }) => element);
 }
 
-function* sort(args: readonly Buffer[]): CommandHandler {
+function* sort(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const { keyspace } = context;
   const source = arg(args, 0);
   const options = optionsIn(args.slice(1));
   const { from, count, gets, target } = options;
-  const some = (yield* inOrder(source, options)).slice(from, from + count);
+  const some = (yield* sortedElements(keyspace, source, options)).slice(from, from + count);
   const found: (Uint8Array | null)[] = [];
+  let seen = 0;
   for (const element of some) {
     if (gets.length === 0) found.push(element);
-    for (const pattern of gets) found.push(yield* lookedUp(source, pattern, element));
+    for (const pattern of gets) found.push(lookedUp(keyspace, source, pattern, element));
+    if (++seen % ITEMS_A_PIECE === 0) yield;
   }
   if (target === undefined) return found;
-  yield* asked({ type: 'delete', key: target, condition: ALWAYS });
+  clearDestination(context, 'l', 'sortstore', target, found.length);
   if (found.length === 0) return 0;
-  const list = yield* List.open(target);
+  const list = List.open(context.keyspace, target);
   const values = found.map((value) => value ?? EMPTY_BYTES);
-  yield* list.push('right', values);
-  yield* list.save();
+  yield* list.pushAll('right', values);
+  list.save();
   return values.length;
 }
 
@@ -174,7 +175,7 @@ function sorting(
   row: Pick<Command, 'name' | 'flags' | 'since' | 'usage' | 'summary' | 'findKeys'>,
   handler = sort,
 ): Command {
-  const command: Command = handlerCommand('generic', {
+  const command: Command = toCommand('generic', {
     ...row,
     arity: -2,
     keys: ONE_KEY,
@@ -182,15 +183,15 @@ function sorting(
     buildsKeys: readsOthers,
     run: async (client, args): Promise<Reply> =>
       readsOthers(args)
-        ? client.requests.alone((ask) => scatterGather(ask, handler(args), client.protocol))
+        ? client.requests.alone((ask) => scatterGather(ask, handler, args, client.protocol))
         : runHandler(client, command, args),
   });
   return command;
 }
 
-function sortOnly(args: readonly Buffer[]): CommandHandler {
+function sortOnly(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   if (optionsIn(args.slice(1)).target !== undefined) throw syntaxError();
-  return sort(args);
+  return sort(context, args);
 }
 
 export const SORT_COMMANDS: readonly Command[] = [

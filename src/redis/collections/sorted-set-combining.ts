@@ -4,28 +4,30 @@
  */
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
+import { forEachPaced, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
+import type { Keyspace } from '../../store/keyspace.js';
+import { inOrder, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandFlag,
+  type CommandRow,
   integer,
   integerFrom,
   keysBehind,
   NO_KEYS,
   ONE_KEY,
   syntaxError,
+  toCommand,
   word,
   wrongType,
 } from '../exec/command.js';
+import type { CommandContext } from '../exec/handler.js';
 import { parseDouble } from '../resp/doubles.js';
-import { forEachPaced, mapPaced, type Paced, sortPaced } from '../exec/pacing.js';
-import { asked, type CommandHandler } from '../exec/plan.js';
-import { type HandlerRow, handlerCommand } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
+import type { Reply } from '../resp/replies.js';
 import { readAll } from './set-commands.js';
-import { type ScoredMember, SortedSet } from './sorted-set.js';
-import { inOrder, membersReply, store } from './sorted-set-range-commands.js';
+import { membersReply, store } from './sorted-set-range-commands.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'movablekeys'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'movablekeys'];
@@ -76,12 +78,12 @@ const difference: Combine = function* ([first = new LargeMap<number>(), ...other
   return left;
 };
 
-function* membersOf(key: Buffer): Steps<ScoredMember[]> {
-  const { found, of } = yield* asked({ type: 'inspect', key });
+function* membersOf(keyspace: Keyspace, key: Buffer): Paced<ScoredMember[]> {
+  const { found, of } = keyspace.ask({ type: 'inspect', key });
   if (!found) return [];
-  if (of === 'set') return yield* mapPaced(yield* readAll(key), (member) => ({ member, score: 1 }));
+  if (of === 'set') return yield* mapPaced(yield* readAll(keyspace, key), (member) => ({ member, score: 1 }));
   if (of !== 'zset') throw wrongType();
-  const set = yield* SortedSet.open(key);
+  const set = SortedSet.open(keyspace, key);
   return yield* set.slice(0, set.count);
 }
 
@@ -127,12 +129,13 @@ function weightOf(bytes: Buffer): number {
 }
 
 function* combined(
+  keyspace: Keyspace,
   combine: Combine,
   { keys, weights, aggregate }: Omit<Question, 'withScores'>,
-): Steps<ScoredMember[]> {
+): Paced<ScoredMember[]> {
   const sources: Scores[] = [];
   for (const [i, key] of keys.entries()) {
-    const members = yield* membersOf(key);
+    const members = yield* membersOf(keyspace, key);
     const weight = weights[i] ?? 1;
     const scores = new LargeMap<number>();
     yield* forEachPaced(members, ({ member, score }) => scores.set(toLatin1(member), weight * score));
@@ -145,19 +148,19 @@ function* combined(
   );
 }
 
-const telling = (form: Form) =>
-  function* (args: readonly Buffer[]): CommandHandler {
+const returning = (form: Form) =>
+  function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const question = questionIn(args, form, false);
-    return yield* membersReply(yield* combined(form.combine, question), question.withScores);
+    return yield* membersReply(yield* combined(context.keyspace, form.combine, question), question.withScores);
   };
 
 const storing = (form: Form) =>
-  function* (args: readonly Buffer[]): CommandHandler {
+  function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const question = questionIn(args.slice(1), form, true);
-    return yield* store(arg(args, 0), yield* combined(form.combine, question));
+    return yield* store(context, form.name, arg(args, 0), yield* combined(context.keyspace, form.combine, question));
   };
 
-function* intersectionCount(args: readonly Buffer[]): CommandHandler {
+function* intersectionCount(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const count = integer(arg(args, 0));
   if (count < 1) throw new CommandError("ERR at least 1 input key is needed for 'zintercard' command");
   if (count > args.length - 1) throw syntaxError();
@@ -165,7 +168,7 @@ function* intersectionCount(args: readonly Buffer[]): CommandHandler {
   if (options.length > 0 && (options.length !== 2 || word(options, 0) !== 'limit')) throw syntaxError();
   const limit = options.length === 0 ? 0 : integerFrom(0, arg(options, 1), "LIMIT can't be negative");
   const keys = args.slice(1, 1 + count);
-  const { length } = yield* combined(intersection, { keys, weights: [], aggregate: Math.max });
+  const { length } = yield* combined(context.keyspace, intersection, { keys, weights: [], aggregate: Math.max });
   return limit === 0 ? length : Math.min(length, limit);
 }
 
@@ -173,7 +176,7 @@ const OPTIONS = '[WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX]';
 const KEYS = 'numkeys key [key ...]';
 
 /** Defines two commands: one that returns the members and one that stores them. */
-function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] {
+function pairOf(form: Form, summary: string, since: string): readonly CommandRow[] {
   const options = form.hasWeights ? ` ${OPTIONS}` : '';
   return [
     {
@@ -184,8 +187,8 @@ function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] 
       since: '6.2.0',
       findKeys: keysBehind(0),
       usage: `${KEYS}${options} [WITHSCORES]`,
-      summary: told,
-      handler: telling(form),
+      summary,
+      handler: returning(form),
     },
     {
       name: `${form.name}store`,
@@ -201,7 +204,7 @@ function pairOf(form: Form, told: string, since: string): readonly HandlerRow[] 
   ];
 }
 
-const ROWS: readonly HandlerRow[] = [
+const ROWS: readonly CommandRow[] = [
   ...pairOf(
     { name: 'zunion', combine: union, hasWeights: true },
     'Returns the union of sorted sets; scores are summed unless AGGREGATE is given',
@@ -230,4 +233,4 @@ const ROWS: readonly HandlerRow[] = [
   },
 ];
 
-export const SORTED_SET_COMBINING_COMMANDS: readonly Command[] = ROWS.map((row) => handlerCommand('zset', row));
+export const SORTED_SET_COMBINING_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('zset', row));

@@ -1,30 +1,33 @@
 /** Implements the sorted-set commands for single members and for the members at either end. */
-import { valuesIn } from '../../store/hashes/hash-answers.js';
-import { nameOf } from '../../store/databases.js';
 import { LIMITS } from '../../base/limits.js';
+import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { nameOf } from '../../store/databases.js';
+import type { Keyspace } from '../../store/keyspace.js';
+import { fieldOf, memberIn, type ScoredMember, scoreIn, SortedSet } from '../../types/sorted-set.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandFlag,
+  type CommandRow,
   integerFrom,
   keysBehind,
   NO_KEYS,
   positive,
   randomCount,
+  smallNumberIn,
   syntaxError,
+  COUNTED_ELEMENTS,
+  type RepeatedElements,
+  toCommand,
   word,
 } from '../exec/command.js';
+import { type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
 import { doubleText, parseDouble } from '../resp/doubles.js';
-import { ask, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
-import { type CommandRow, toCommand } from '../exec/planned-command.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
-import { type HandlerRow, handlerCommand } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
-import { countIn, ROOT_NAME } from '../../order/counted-btree.js';
-import { scanFields } from './scan-fields.js';
-import { fieldOf, memberIn, type ScoredMember, scoreIn, SortedSet } from './sorted-set.js';
+import { countingElements, fieldValues } from './field-reads.js';
+import { scanning } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
@@ -40,152 +43,149 @@ export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
   entries: members.map(scoredPair),
 });
 
-/** Builds a handler for one sorted set. Invalid arguments are reported before the key is read. */
-export const onSortedSet = (
-  workOf: (args: readonly Buffer[], context: HandlerContext) => (set: SortedSet) => Steps<Reply>,
-) =>
-  function* (args: readonly Buffer[], context: HandlerContext): CommandHandler {
-    const work = workOf(args, context);
-    const set = yield* SortedSet.open(arg(args, 0));
-    const reply = yield* work(set);
-    yield* set.save();
-    return reply;
-  };
-
-function scoresOf(args: readonly Buffer[], toReply: (scores: readonly Reply[]) => Reply): Plan {
-  const names = args.slice(1).map(fieldOf);
-  return ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names, of: 'zset' } }, ({ value }) =>
-    toReply(valuesIn(value, names.length).map((bytes) => scoreReply(bytes === null ? undefined : scoreIn(bytes)))),
-  );
-}
-
-const length = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names: [ROOT_NAME], of: 'zset' } }, ({ value }) =>
-    countIn(valuesIn(value, 1)[0]),
+const scoresOf = (keyspace: Keyspace, args: readonly Buffer[]): Reply[] =>
+  fieldValues(keyspace, arg(args, 0), args.slice(1).map(fieldOf), 'zset').map((bytes) =>
+    scoreReply(bytes === null ? undefined : scoreIn(bytes)),
   );
 
-const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'incr'] as const;
-type AddOption = (typeof ADD_OPTIONS)[number];
-
-const addOption = (given: string): AddOption | undefined => ADD_OPTIONS.find((known) => known === given);
+const ADD_OPTIONS: ReadonlySet<string> = new Set(['nx', 'xx', 'gt', 'lt', 'ch', 'incr']);
+const INCREMENT: ReadonlySet<string> = new Set(['incr']);
+const NO_OPTIONS: ReadonlySet<string> = new Set();
 
 function scoreArg(bytes: Buffer): number {
-  const score = parseDouble(textOf(bytes));
+  const score = smallNumberIn(bytes) ?? parseDouble(textOf(bytes));
   if (score === undefined) throw new CommandError('ERR value is not a valid float');
   return score;
 }
 
-function add(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
-  const options = new Set<AddOption>();
+/** Returns the options of ZADD, and the index of the first score. */
+function addOptionsIn(args: readonly Buffer[]): readonly [options: ReadonlySet<string>, at: number] {
   let at = 1;
-  for (let option; (option = addOption(word(args, at))); at++) options.add(option);
-  const pairs = args.slice(at);
-  if (pairs.length % 2 !== 0) throw syntaxError();
+  while (at < args.length && smallNumberIn(arg(args, at)) === undefined && ADD_OPTIONS.has(word(args, at))) at++;
+  if (at === args.length || (args.length - at) % 2 !== 0) throw syntaxError();
+  if (at === 1) return [NO_OPTIONS, at];
+  const options = new Set(args.slice(1, at).map((_, i) => word(args, 1 + i)));
   if (options.has('nx') && options.has('xx')) {
     throw new CommandError('ERR XX and NX options at the same time are not compatible');
   }
-  if (['nx', 'gt', 'lt'].filter((option) => options.has(option as AddOption)).length > 1) {
+  if (['nx', 'gt', 'lt'].filter((option) => options.has(option)).length > 1) {
     throw new CommandError('ERR GT, LT, and/or NX options at the same time are not compatible');
   }
-  if (options.has('incr') && pairs.length > 2) {
+  if (options.has('incr') && args.length - at > 2) {
     throw new CommandError('ERR INCR option supports a single increment-element pair');
   }
-  const members: ScoredMember[] = [];
-  for (let i = 0; i < pairs.length; i += 2) members.push({ score: scoreArg(arg(pairs, i)), member: arg(pairs, i + 1) });
-  return (set) => addAll(set, members, options);
+  return [options, at];
 }
 
-function* addAll(set: SortedSet, members: readonly ScoredMember[], options: ReadonlySet<AddOption>): Steps<Reply> {
-  if (members.length > 1) yield* set.scoresOf(members.map(({ member }) => member)); // all with one request
+/** Branch pages hold whole members as separators, so adding one large member also rewrites others. */
+const SCORED_MEMBERS: RepeatedElements = {
+  start: (args) => addOptionsIn(args)[1],
+  width: 2,
+  check: scoreArg,
+  copies: 4,
+  reply: 'sum',
+};
+
+const add: Handler = (context, args) => {
+  const [options, at] = addOptionsIn(args);
+  const members: ScoredMember[] = [];
+  for (let i = at; i < args.length; i += 2) members.push({ score: scoreArg(arg(args, i)), member: arg(args, i + 1) });
+  return addAll(context, arg(args, 0), members, options);
+};
+
+const increment: Handler = (context, args) =>
+  addAll(context, arg(args, 0), [{ score: scoreArg(arg(args, 1)), member: arg(args, 2) }], INCREMENT);
+
+function* addAll(
+  context: CommandContext,
+  key: Uint8Array,
+  members: readonly ScoredMember[],
+  options: ReadonlySet<string>,
+): Paced<Reply> {
+  const set = SortedSet.open(context.keyspace, key);
   const increments = options.has('incr');
-  let [added, changed] = [0, 0];
+  let [added, changed, seen] = [0, 0, 0];
+  let lastScore: number | undefined;
   for (const { member, score: given } of members) {
-    const [old] = yield* set.scoresOf([member]);
+    if (++seen % ITEMS_A_PIECE === 0) yield;
+    const old = set.scoreOf(member);
     const score = increments ? (old ?? 0) + given : given;
     if (Number.isNaN(score)) throw new CommandError('ERR resulting score is not a number (NaN)');
     const isRefused =
       old === undefined
         ? options.has('xx')
         : options.has('nx') || (options.has('gt') && score <= old) || (options.has('lt') && score >= old);
-    if (isRefused) {
-      if (increments) return null;
-      continue;
-    }
-    if (score !== old) yield* set.put({ member, score }, old);
+    if (isRefused) continue;
+    lastScore = score;
+    if (score === old) continue;
+    set.put({ member, score }, old);
     if (old === undefined) added++;
-    else if (score !== old) changed++;
-    if (increments) return scoreReply(score);
+    else changed++;
   }
+  set.save();
+  if (added + changed > 0) context.notify('z', increments ? 'zincr' : 'zadd', key);
+  if (increments) return scoreReply(lastScore);
   return options.has('ch') ? added + changed : added;
 }
 
-function increment([, by, member]: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
-  const score = scoreArg(arg([by!], 0));
-  return (set) => addAll(set, [{ score, member: member! }], new Set(['incr']));
+function* remove(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const set = SortedSet.open(context.keyspace, arg(args, 0));
+  const before = set.count;
+  yield* forEachPaced(args.slice(1), (member) => {
+    const score = set.scoreOf(member);
+    if (score !== undefined) set.removeOne({ member, score });
+  });
+  set.save();
+  if (set.count < before) notifyRemoval(context, 'z', 'zrem', set.key, set.count);
+  return before - set.count;
 }
 
-function remove(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
-  const members = args.slice(1);
-  return function* (set) {
-    yield* set.scoresOf(members);
-    let removed = 0;
-    for (const member of members) {
-      const [score] = yield* set.scoresOf([member]);
-      if (score === undefined) continue;
-      yield* set.removeOne({ member, score });
-      removed++;
-    }
-    return removed;
-  };
-}
-
-const rank = (isReversed: boolean) => (args: readonly Buffer[]) => {
-  const withScore = args.length > 2;
-  if (args.length > 3 || (withScore && word(args, 2) !== 'withscore')) throw syntaxError();
-  const member = arg(args, 1);
-  return function* (set: SortedSet): Steps<Reply> {
-    const [score] = yield* set.scoresOf([member]);
+const rank =
+  (isReversed: boolean): Handler =>
+  ({ keyspace }, args) => {
+    const withScore = args.length > 2;
+    if (args.length > 3 || (withScore && word(args, 2) !== 'withscore')) throw syntaxError();
+    const set = SortedSet.open(keyspace, arg(args, 0));
+    const member = arg(args, 1);
+    const score = set.scoreOf(member);
     if (score === undefined) return withScore ? { type: 'no-array' } : null;
-    const place = yield* set.rankOf({ member, score });
-    const told = isReversed ? set.count - 1 - place : place;
-    return withScore ? [told, scoreReply(score)] : told;
+    const ascending = set.rankOf({ member, score });
+    const found = isReversed ? set.count - 1 - ascending : ascending;
+    return withScore ? [found, scoreReply(score)] : found;
   };
-};
 
 export type ScoreEnd = 'min' | 'max';
 
-/** Removes `count` members from one end and returns them, outermost first. */
-function* take(set: SortedSet, end: ScoreEnd, count: number): Steps<ScoredMember[]> {
-  if (end === 'min') return yield* set.remove(0, count);
-  return (yield* set.remove(Math.max(0, set.count - count), set.count)).reverse();
+/** Removes up to `count` members from one end and returns them, outermost first. */
+function* popFrom(context: CommandContext, key: Uint8Array, end: ScoreEnd, count: number): Paced<ScoredMember[]> {
+  const set = SortedSet.open(context.keyspace, key);
+  const granted = context.quota.grant(Math.min(count, set.count));
+  if (granted === 0) return [];
+  const from = end === 'min' ? 0 : set.count - granted;
+  const taken = yield* set.remove(from, from + granted);
+  set.save();
+  notifyRemoval(context, 'z', `zpop${end}`, key, set.count);
+  return end === 'min' ? taken : taken.reverse();
 }
 
-const pop =
-  (end: ScoreEnd) =>
-  (args: readonly Buffer[], { quota }: HandlerContext) => {
+const pop = (end: ScoreEnd): Handler =>
+  function* (context, args) {
     if (args.length > 2) throw syntaxError();
     const count = args.length < 2 ? undefined : positive(arg(args, 1));
-    return function* (set: SortedSet): Steps<Reply> {
-      const taken = yield* take(set, end, count === undefined ? 1 : quota.grant(Math.min(count, set.count)));
-      return count === undefined
-        ? taken.flatMap(({ member, score }) => [member, scoreReply(score)])
-        : scoredReply(taken);
-    };
+    const taken = yield* popFrom(context, arg(args, 0), end, count ?? 1);
+    return count === undefined ? taken.flatMap(scoredPair) : scoredReply(taken);
   };
 
 /** Pops from the first non-empty sorted set. Returns undefined if all are empty. */
 export function* popFirstScored(
+  context: CommandContext,
   keys: readonly Uint8Array[],
   end: ScoreEnd,
   count: number,
-  { quota }: HandlerContext,
-): Steps<Popped | undefined> {
+): Paced<Popped | undefined> {
   for (const key of keys) {
-    const set = yield* SortedSet.open(key);
-    if (set.count === 0) continue;
-    const taken = yield* take(set, end, quota.grant(Math.min(count, set.count)));
-    yield* set.save();
-    return { name: nameOf(key), taken };
+    const taken = yield* popFrom(context, key, end, count);
+    if (taken.length > 0) return { name: nameOf(key), taken };
   }
   return undefined;
 }
@@ -196,28 +196,25 @@ interface Popped {
 }
 
 /** Handles the arguments `numkeys key [key ...] MIN|MAX [COUNT count]`. */
-export function* popFromAnySortedSet(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+export function* popFromAnySortedSet(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const places = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   const options = args.slice(1 + places);
   const end = word(options, 0);
   if (end !== 'min' && end !== 'max') throw syntaxError();
   if (options.length !== 1 && (options.length !== 3 || word(options, 1) !== 'count')) throw syntaxError();
   const count = options.length === 1 ? 1 : integerFrom(1, arg(options, 2), 'count should be greater than 0');
-  const popped = yield* popFirstScored(args.slice(1, 1 + places), end, count, context);
+  const popped = yield* popFirstScored(context, args.slice(1, 1 + places), end, count);
   if (popped === undefined) return { type: 'no-array' };
   return [popped.name, popped.taken.map(({ member, score }) => [member, scoreReply(score)])];
 }
 
-function random(args: readonly Buffer[]): (set: SortedSet) => Steps<Reply> {
-  if (args.length === 1)
-    return function* (set) {
-      return (yield* membersAt(set, [anyPlace(set.count)]))[0]?.member ?? null;
-    };
-  const { count, withValues } = randomCount(args, 'withscores');
-  return function* (set) {
-    const found = count < 0 ? yield* withRepeats(set, -count) : yield* membersAt(set, places(set.count, count));
-    return withValues ? scoredReply(found) : found.map(({ member }) => member);
-  };
+function* random({ keyspace }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const query = args.length === 1 ? undefined : randomCount(args, 'withscores');
+  const set = SortedSet.open(keyspace, arg(args, 0));
+  if (query === undefined) return set.at(anyPlace(set.count))?.member ?? null;
+  const { count, withValues } = query;
+  const found = count < 0 ? yield* withRepeats(set, -count) : yield* membersAt(set, places(set.count, count));
+  return withValues ? scoredReply(found) : found.map(({ member }) => member);
 }
 
 const anyPlace = (count: number): number => Math.floor(Math.random() * count);
@@ -232,22 +229,25 @@ function places(of: number, count: number): Iterable<number> {
   return chosen;
 }
 
-function* membersAt(set: SortedSet, chosen: Iterable<number>): Steps<ScoredMember[]> {
+function* membersAt(set: SortedSet, chosen: Iterable<number>): Paced<ScoredMember[]> {
   const members: ScoredMember[] = [];
-  for (const place of chosen) members.push(...(yield* set.slice(place, place + 1)));
+  yield* forEachPaced(chosen, (place) => {
+    const found = set.at(place);
+    if (found !== undefined) members.push(found);
+  });
   return members;
 }
 
 /** The overhead of a member in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 32;
 
-function* withRepeats(set: SortedSet, count: number): Steps<ScoredMember[]> {
+function* withRepeats(set: SortedSet, count: number): Paced<ScoredMember[]> {
   const members: ScoredMember[] = [];
   let bytes = 0;
   while (members.length < count && set.count > 0) {
-    const [one] = yield* membersAt(set, [anyPlace(set.count)]);
+    const one = set.at(anyPlace(set.count));
     if (one === undefined) break;
-    members.push(one);
+    if (members.push(one) % ITEMS_A_PIECE === 0) yield;
     bytes += one.member.length + REPLY_BYTES;
     if (bytes > LIMITS.maxRedisKeysReplyBytes) {
       throw new CommandError(`ERR the members exceed ${LIMITS.maxRedisKeysReplyBytes} bytes; request fewer`);
@@ -264,7 +264,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.2.0',
     usage: 'key',
     summary: 'Returns the number of members',
-    plan: length,
+    isDirect: true,
+    handler: countingElements('zset'),
   },
   {
     name: 'zscore',
@@ -273,7 +274,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.2.0',
     usage: 'key member',
     summary: 'Returns the score of a member',
-    plan: (args) => scoresOf(args, ([score = null]) => score),
+    isDirect: true,
+    handler: ({ keyspace }, args) => scoresOf(keyspace, args)[0] ?? null,
   },
   {
     name: 'zmscore',
@@ -282,7 +284,8 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: 'key member [member ...]',
     summary: 'Returns the scores of several members',
-    plan: (args) => scoresOf(args, (scores) => scores),
+    isDirect: true,
+    handler: ({ keyspace }, args) => scoresOf(keyspace, args),
   },
   {
     name: 'zscan',
@@ -291,15 +294,12 @@ const ROWS: readonly CommandRow[] = [
     since: '2.8.0',
     usage: 'key cursor [MATCH pattern] [COUNT count]',
     summary: 'Iterates over the members and scores; a member that exists throughout the scan is returned once',
-    plan: (args) =>
-      scanFields(args, 'zset', ({ name, value }) => {
-        const member = memberIn(name);
-        return member === undefined ? [] : [member, Buffer.from(doubleText(scoreIn(value)))];
-      }),
+    isDirect: true,
+    handler: scanning('zset', ({ name, value }) => {
+      const member = memberIn(name);
+      return member === undefined ? [] : [member, Buffer.from(doubleText(scoreIn(value)))];
+    }),
   },
-];
-
-const COURSES: readonly HandlerRow[] = [
   {
     name: 'zadd',
     arity: -4,
@@ -307,7 +307,8 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.2.0',
     usage: 'key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]',
     summary: 'Adds members or updates their scores, and returns the number of new ones',
-    handler: onSortedSet(add),
+    elements: SCORED_MEMBERS,
+    handler: add,
   },
   {
     name: 'zincrby',
@@ -316,7 +317,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.2.0',
     usage: 'key increment member',
     summary: 'Increments the score of a member',
-    handler: onSortedSet(increment),
+    handler: increment,
   },
   {
     name: 'zrem',
@@ -325,7 +326,8 @@ const COURSES: readonly HandlerRow[] = [
     since: '1.2.0',
     usage: 'key member [member ...]',
     summary: 'Removes members, and returns how many existed; an empty sorted set is deleted',
-    handler: onSortedSet(remove),
+    elements: COUNTED_ELEMENTS,
+    handler: remove,
   },
   {
     name: 'zrank',
@@ -334,7 +336,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '2.0.0',
     usage: 'key member [WITHSCORE]',
     summary: 'Returns the rank of a member, by ascending score',
-    handler: onSortedSet(rank(false)),
+    handler: rank(false),
   },
   {
     name: 'zrevrank',
@@ -343,7 +345,7 @@ const COURSES: readonly HandlerRow[] = [
     since: '2.0.0',
     usage: 'key member [WITHSCORE]',
     summary: 'Returns the rank of a member, by descending score',
-    handler: onSortedSet(rank(true)),
+    handler: rank(true),
   },
   {
     name: 'zpopmin',
@@ -353,7 +355,7 @@ const COURSES: readonly HandlerRow[] = [
     usage: 'key [count]',
     summary: 'Pops the members with the lowest scores',
     delivers: 'wholeCount',
-    handler: onSortedSet(pop('min')),
+    handler: pop('min'),
   },
   {
     name: 'zpopmax',
@@ -363,7 +365,7 @@ const COURSES: readonly HandlerRow[] = [
     usage: 'key [count]',
     summary: 'Pops the members with the highest scores',
     delivers: 'wholeCount',
-    handler: onSortedSet(pop('max')),
+    handler: pop('max'),
   },
   {
     name: 'zmpop',
@@ -384,11 +386,8 @@ const COURSES: readonly HandlerRow[] = [
     since: '6.2.0',
     usage: 'key [count [WITHSCORES]]',
     summary: 'Returns random members; a negative count allows repetitions',
-    handler: onSortedSet(random),
+    handler: random,
   },
 ];
 
-export const SORTED_SET_COMMANDS: readonly Command[] = [
-  ...ROWS.map((row) => toCommand('zset', row)),
-  ...COURSES.map((row) => handlerCommand('zset', row)),
-];
+export const SORTED_SET_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('zset', row));

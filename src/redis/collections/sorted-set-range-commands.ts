@@ -1,51 +1,54 @@
 /** Implements the sorted-set commands for ranges by rank, score or lexicographic order. */
-import { removingRange } from './sorted-set-removal.js';
-import { ALWAYS } from '../../store/requests.js';
-import { arg, type Command, type CommandFlag } from '../exec/command.js';
-import { mapPaced, type Paced, sortPaced } from '../exec/pacing.js';
-import { asked, type CommandHandler } from '../exec/plan.js';
+import { mapPaced, type Paced } from '../../base/paced.js';
+import { type ScoredMember, SortedSet } from '../../types/sorted-set.js';
+import { arg, type Command, type CommandFlag, type CommandRow, toCommand } from '../exec/command.js';
+import { clearDestination, type CommandContext, type Handler } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
-import { type HandlerRow, handlerCommand } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
-import { SortedSet, type ScoredMember } from './sorted-set.js';
-import { onSortedSet, scoredPair } from './sorted-set-commands.js';
-import { type RangeForm, type RangeKind, rangeOf, rangeQuery, sizeOf } from './sorted-set-ranges.js';
+import { scoredPair } from './sorted-set-commands.js';
+import { type RangeForm, type RangeKind, rangeOf, rangeQuery, ranksIn, sizeOf } from './sorted-set-ranges.js';
+import { removingRange } from './sorted-set-removal.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 
-const range = (form: RangeForm) =>
-  onSortedSet((args) => {
-    const { find, withScores } = rangeQuery(args.slice(1), form);
-    return function* (set): Steps<Reply> {
-      const found = yield* find(set);
-      return yield* membersReply(found, withScores);
-    };
-  });
+const range = (form: RangeForm): Handler =>
+  function* ({ keyspace }, args) {
+    const query = rangeQuery(args.slice(1), form);
+    const set = SortedSet.open(keyspace, arg(args, 0));
+    const [from, to] = ranksIn(set, query);
+    if (!query.withScores) {
+      const members = yield* set.members(from, to);
+      return query.isReversed ? members.reverse() : members;
+    }
+    const scored = yield* set.slice(from, to);
+    return yield* membersReply(query.isReversed ? scored.reverse() : scored, true);
+  };
 
-const count = (kind: RangeKind) =>
-  onSortedSet((args) => {
-    const find = rangeOf(kind, arg(args, 1), arg(args, 2));
-    return function* (set): Steps<Reply> {
-      return sizeOf(yield* find(set));
-    };
-  });
+const count =
+  (kind: RangeKind): Handler =>
+  ({ keyspace }, args) =>
+    sizeOf(rangeOf(kind, arg(args, 1), arg(args, 2))(SortedSet.open(keyspace, arg(args, 0))));
 
 /**
  * Replaces whatever the key holds with a sorted set.
  * @param members The members in sorted order.
  */
-export function* store(key: Buffer, members: readonly ScoredMember[]): CommandHandler {
-  yield* asked({ type: 'delete', key, condition: ALWAYS });
-  const set = yield* SortedSet.open(key);
+export function* store(
+  context: CommandContext,
+  event: string,
+  key: Buffer,
+  members: readonly ScoredMember[],
+): Paced<Reply> {
+  clearDestination(context, 'z', event, key, members.length);
+  const set = SortedSet.open(context.keyspace, key);
   yield* set.fill(members);
-  yield* set.save();
+  set.save();
   return members.length;
 }
 
-function* storeRange([target, ...args]: readonly Buffer[]): CommandHandler {
-  const { find } = rangeQuery(args.slice(1), { stores: true });
-  const members = yield* find(yield* SortedSet.open(arg(args, 0)));
-  return yield* store(arg([target ?? Buffer.alloc(0)], 0), yield* sortPaced(members, inOrder));
+function* storeRange(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const query = rangeQuery(args.slice(2), { stores: true });
+  const source = SortedSet.open(context.keyspace, arg(args, 1));
+  return yield* store(context, 'zrangestore', arg(args, 0), yield* source.slice(...ranksIn(source, query)));
 }
 
 /** Builds the reply for any number of members. */
@@ -54,12 +57,7 @@ export function* membersReply(members: readonly ScoredMember[], withScores: bool
   return { type: 'pairs', entries: yield* mapPaced(members, scoredPair) };
 }
 
-/** Compares members by score, then by their bytes. */
-export function inOrder(a: ScoredMember, b: ScoredMember): number {
-  return a.score === b.score ? Buffer.compare(a.member, b.member) : a.score - b.score;
-}
-
-const ROWS: readonly HandlerRow[] = [
+const ROWS: readonly CommandRow[] = [
   {
     name: 'zrange',
     arity: -4,
@@ -145,7 +143,7 @@ const ROWS: readonly HandlerRow[] = [
 ];
 
 export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = [
-  ...ROWS.map((row) => handlerCommand('zset', row)),
+  ...ROWS.map((row) => toCommand('zset', row)),
   removingRange(
     {
       name: 'zremrangebyrank',

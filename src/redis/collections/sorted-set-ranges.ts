@@ -2,14 +2,13 @@
  * Resolves which members of a sorted set a command refers to: by rank, by score or, for equal scores, by their bytes.
  */
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
+import type { SortedSet } from '../../types/sorted-set.js';
 import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
 import { parseDouble } from '../resp/doubles.js';
-import type { Steps } from './collection-draft.js';
-import type { ScoredMember, SortedSet } from './sorted-set.js';
 
 /** A half-open range of ranks. It is empty unless `to` is greater than `from`. */
 export type RankRange = readonly [from: number, to: number];
-export type Range = (set: SortedSet) => Steps<RankRange>;
+export type Range = (set: SortedSet) => RankRange;
 export type RangeKind = 'rank' | 'score' | 'lex';
 
 const ZERO = Uint8Array.of(0);
@@ -20,8 +19,7 @@ const ZERO = Uint8Array.of(0);
  */
 function byRank(first: Buffer, last: Buffer, isReversed: boolean): Range {
   const [start, end] = [integer(first), integer(last)];
-  // eslint-disable-next-line require-yield -- the number of members is known
-  return function* ({ count }) {
+  return ({ count }) => {
     const from = Math.max(0, start < 0 ? count + start : start);
     const to = Math.min(count, (end < 0 ? count + end : end) + 1);
     return isReversed ? [count - to, count - from] : [from, to];
@@ -44,9 +42,9 @@ function scoreBound(bytes: Buffer): Bound<number> {
 
 function byScore(least: Buffer, most: Buffer): Range {
   const [min, max] = [scoreBound(least), scoreBound(most)];
-  return function* (set) {
-    const from = yield* set.placeOfScore(min.value, min.isExcluded);
-    return [from, yield* set.placeOfScore(max.value, !max.isExcluded)];
+  return (set) => {
+    const from = set.placeOfScore(min.value, min.isExcluded);
+    return [from, set.placeOfScore(max.value, !max.isExcluded)];
   };
 }
 
@@ -62,13 +60,13 @@ function lexBound(bytes: Buffer): '-' | '+' | Bound<Buffer> {
 
 function byLex(least: Buffer, most: Buffer): Range {
   const [min, max] = [lexBound(least), lexBound(most)];
-  return function* (set) {
-    const rankOf = function* (bound: typeof min, isLast: boolean): Steps<number> {
+  return (set) => {
+    const rankOf = (bound: typeof min, isLast: boolean): number => {
       if (typeof bound === 'string') return bound === '-' ? 0 : set.count;
       const isBehind = bound.isExcluded !== isLast;
-      return yield* placeOfMember(set, concatBytes([bound.value, isBehind ? ZERO : EMPTY_BYTES]));
+      return placeOfMember(set, concatBytes([bound.value, isBehind ? ZERO : EMPTY_BYTES]));
     };
-    return [yield* rankOf(min, false), yield* rankOf(max, true)];
+    return [rankOf(min, false), rankOf(max, true)];
   };
 }
 
@@ -76,15 +74,15 @@ function byLex(least: Buffer, most: Buffer): Range {
  * Returns the number of members that sort before `member` by their bytes. If scores differ, they must be in the same
  * order as the bytes; otherwise the result is unspecified, as in Redis.
  */
-function* placeOfMember(set: SortedSet, member: Uint8Array): Steps<number> {
-  const [first] = yield* set.slice(0, 1);
-  const [last] = yield* set.slice(set.count - 1, set.count);
+function placeOfMember(set: SortedSet, member: Uint8Array): number {
+  const first = set.at(0);
+  const last = set.at(set.count - 1);
   if (first === undefined || last === undefined) return 0;
-  if (first.score === last.score) return yield* set.rankOf({ score: first.score, member });
+  if (first.score === last.score) return set.rankOf({ score: first.score, member });
   let [low, high] = [0, set.count];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    const [found] = yield* set.slice(middle, middle + 1);
+    const found = set.at(middle);
     if (found !== undefined && Buffer.compare(found.member, member) < 0) low = middle + 1;
     else high = middle;
   }
@@ -101,7 +99,11 @@ export const sizeOf = ([from, to]: RankRange): number => Math.max(0, to - from);
 
 export interface RangeQuery {
   readonly withScores: boolean;
-  readonly find: (set: SortedSet) => Steps<ScoredMember[]>;
+  readonly range: Range;
+  readonly isReversed: boolean;
+  /** The arguments of LIMIT. A negative limit means all. */
+  readonly offset: number;
+  readonly limit: number;
 }
 
 /** The options that a command's name already implies. */
@@ -138,15 +140,16 @@ export function rangeQuery(args: readonly Buffer[], form: RangeForm): RangeQuery
   const [first, last] = [arg(args, 0), arg(args, 1)];
   const isTurned = isReversed === true && kind !== 'rank';
   const range = isTurned ? rangeOf(kind, last, first) : rangeOf(kind, first, last, isReversed);
-  return {
-    withScores,
-    *find(set) {
-      const places = yield* range(set);
-      const size = sizeOf(places);
-      const skipped = offset < 0 ? size : Math.min(offset, size);
-      const taken = limit < 0 ? size - skipped : Math.min(limit, size - skipped);
-      if (isReversed !== true) return yield* set.slice(places[0] + skipped, places[0] + skipped + taken);
-      return (yield* set.slice(places[1] - skipped - taken, places[1] - skipped)).reverse();
-    },
-  };
+  return { withScores, range, offset, limit, isReversed: isReversed === true };
+}
+
+/** Returns the ranks that a query selects. */
+export function ranksIn(set: SortedSet, { range, offset, limit, isReversed }: RangeQuery): RankRange {
+  const ranks = range(set);
+  const size = sizeOf(ranks);
+  const skipped = offset < 0 ? size : Math.min(offset, size);
+  const taken = limit < 0 ? size - skipped : Math.min(limit, size - skipped);
+  return isReversed
+    ? [ranks[1] - skipped - taken, ranks[1] - skipped]
+    : [ranks[0] + skipped, ranks[0] + skipped + taken];
 }

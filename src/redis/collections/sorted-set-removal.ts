@@ -1,14 +1,11 @@
 /** Removes sorted-set ranges of any size. A range too large for one step is removed in several. */
 import { DcacheError } from '../../base/errors.js';
+import { announce } from '../../base/paced.js';
 import { ALWAYS } from '../../store/requests.js';
-import { arg, type Command, integer } from '../exec/command.js';
-import { announce } from '../exec/pacing.js';
-import { asked } from '../exec/plan.js';
-import type { Reply } from '../resp/replies.js';
-import type { HandlerRow } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
+import { SortedSet } from '../../types/sorted-set.js';
+import { arg, type Command, type CommandRow, integer } from '../exec/command.js';
+import { type Handler, notifyRemoval } from '../exec/handler.js';
 import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
-import { onSortedSet } from './sorted-set-commands.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
 /** The most members removed atomically. This many take a node a few tenths of a second. */
@@ -16,23 +13,26 @@ const MOST_AT_ONCE = 10_000;
 /** The cost of a member in items. Each member has a field in its own bucket, whereas list elements share a page. */
 const ITEMS_A_MEMBER = 25;
 
-const removeAtOnce = (kind: RangeKind) =>
-  onSortedSet((args) => {
+const removing = (name: string, kind: RangeKind): Handler =>
+  function* (context, args) {
     const find = rangeOf(kind, arg(args, 1), arg(args, 2));
-    return function* (set): Steps<Reply> {
-      const places = yield* find(set);
-      const size = sizeOf(places);
-      // Of all of them nothing has to be read.
-      if (size > 0 && size === set.count) yield* asked({ type: 'delete', key: set.key, condition: ALWAYS });
-      else if (size > MOST_AT_ONCE && REMOVALS[kind].isRepeatable?.(args) !== false)
-        throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
-      else if (size > 0) {
-        yield* announce(size * ITEMS_A_MEMBER);
-        yield* set.remove(...places);
-      }
-      return size;
-    };
-  });
+    const set = SortedSet.open(context.keyspace, arg(args, 0));
+    const ranks = find(set);
+    const size = sizeOf(ranks);
+    if (size === 0) return 0;
+    const left = set.count - size;
+    // Deleting the key reads no member.
+    if (left === 0) context.keyspace.ask({ type: 'delete', key: set.key, condition: ALWAYS });
+    else if (size > MOST_AT_ONCE && REMOVALS[kind].isRepeatable?.(args) !== false)
+      throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
+    else {
+      yield* announce(size * ITEMS_A_MEMBER);
+      yield* set.remove(...ranks);
+      set.save();
+    }
+    notifyRemoval(context, 'z', name, set.key, left);
+    return size;
+  };
 
 const inRange = (order: string): Removal => ({
   step: `local members = redis.call('ZRANGE', KEYS[1], ARGV[1], ARGV[2], '${order}', 'LIMIT', 0, ${A_STEP})
@@ -51,6 +51,6 @@ const REMOVALS: Readonly<Record<RangeKind, Removal>> = {
 };
 
 /** @param row The command's definition without its handler. */
-export function removingRange(row: Omit<HandlerRow, 'handler'>, kind: RangeKind): Command {
-  return removingCommand('zset', { ...row, handler: removeAtOnce(kind) }, REMOVALS[kind]);
+export function removingRange(row: Omit<CommandRow, 'handler'>, kind: RangeKind): Command {
+  return removingCommand('zset', { ...row, handler: removing(row.name, kind) }, REMOVALS[kind]);
 }

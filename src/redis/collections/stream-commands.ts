@@ -1,16 +1,24 @@
 /** Implements the commands for stream entries. */
-import { valuesIn } from '../../store/hashes/hash-answers.js';
-import { arg, type Command, CommandError, type CommandFlag, integer, syntaxError, word } from '../exec/command.js';
-import { announce, mapPaced } from '../exec/pacing.js';
-import { ask, type CommandHandler, type HandlerContext, type Plan } from '../exec/plan.js';
-import { type CommandRow, toCommand } from '../exec/planned-command.js';
+import { announce, forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
+import { type Entry, Stream } from '../../types/stream.js';
+import { idOf, idText, MAX_HALF, MAX_ID, msOf } from '../../types/stream-id.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandFlag,
+  type CommandRow,
+  integer,
+  syntaxError,
+  COUNTED_ELEMENTS,
+  toCommand,
+  word,
+} from '../exec/command.js';
+import type { CommandContext } from '../exec/handler.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { type HandlerRow, handlerCommand } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
-import { countIn, ROOT_NAME } from '../../order/counted-btree.js';
-import { A_STEP, removingCommand, removingNamed } from './removal-in-steps.js';
-import { type Entry, Stream } from './stream.js';
-import { idOf, idText, invalidId, MAX_HALF, MAX_ID, msOf, readId, readRange } from './stream-id.js';
+import { countingElements } from './field-reads.js';
+import { A_STEP, removingCommand } from './removal-in-steps.js';
+import { invalidId, readId, readRange } from './stream-id.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
@@ -86,8 +94,8 @@ function optionsIn(args: readonly Buffer[], isAdding: boolean): AddOptions {
   };
 }
 
-function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Steps<number> {
-  const excess = from === undefined ? stream.length - (most ?? 0) : yield* stream.rankOf(from);
+function* trimBy(stream: Stream, { most, from, limit, isAbout }: Trim): Paced<number> {
+  const excess = from === undefined ? stream.length - (most ?? 0) : stream.rankOf(from);
   const wanted = Math.min(excess, limit);
   const count = isAbout === true && wanted < stream.length ? wanted - (wanted % TRIMMED_TOGETHER) : wanted;
   if (count <= 0) return 0;
@@ -105,12 +113,12 @@ function requestedId(text: Buffer): RequestedId {
   return { type: 'exact', id: readId(text) };
 }
 
-function nextId(requested: RequestedId, { lastId }: Stream): bigint {
+function nextId(requested: RequestedId, { lastId }: Stream, nowMs: number): bigint {
   if (lastId === MAX_ID) {
     throw new CommandError('ERR The stream has exhausted the last possible ID, unable to add more items');
   }
   if (requested.type === 'any') {
-    const now = idOf(BigInt(Date.now()), 0n);
+    const now = idOf(BigInt(nowMs), 0n);
     return now > lastId ? now : lastId + 1n;
   }
   if (requested.type === 'exact') return requested.id;
@@ -119,7 +127,7 @@ function nextId(requested: RequestedId, { lastId }: Stream): bigint {
   return (lastId & MAX_HALF) === MAX_HALF ? lastId : lastId + 1n;
 }
 
-function* add(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* add(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { trim, onlyIfThere, end } = optionsIn(args, true);
   const content = args.slice(end + 1);
   if (content.length < 2 || content.length % 2 !== 0) {
@@ -130,51 +138,56 @@ function* add(args: readonly Buffer[], context: HandlerContext): CommandHandler 
   if (requested.type === 'exact' && requested.id === 0n) {
     throw new CommandError('ERR The ID specified in XADD must be greater than 0-0');
   }
-  const stream = yield* Stream.open(arg(args, 0), context);
+  const stream = Stream.open(context.keyspace, arg(args, 0), context);
   if (onlyIfThere && !stream.isThere) return null;
-  const id = nextId(requested, stream);
+  const id = nextId(requested, stream, context.nowMs);
   if (id <= stream.lastId) {
     throw new CommandError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
   }
-  yield* stream.add({ id, content });
-  if (trim !== undefined) yield* trimBy(stream, trim);
-  yield* stream.save();
+  stream.add({ id, content });
+  const trimmed = trim === undefined ? 0 : yield* trimBy(stream, trim);
+  stream.save();
+  context.notify('t', 'xadd', stream.key);
+  if (trimmed > 0) context.notify('t', 'xtrim', stream.key);
   return idText(id);
 }
 
-function* trim(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const options = optionsIn(args, false).trim;
   if (options === undefined) throw syntaxError('XTRIM must be called with an explicit trimming strategy');
-  const stream = yield* Stream.open(arg(args, 0), context);
+  const stream = Stream.open(context.keyspace, arg(args, 0), context);
   if (!stream.isThere) return 0;
   const removed = yield* trimBy(stream, options);
-  if (removed > 0) yield* stream.save();
+  if (removed === 0) return 0;
+  stream.save();
+  context.notify('t', 'xtrim', stream.key);
   return removed;
 }
 
-function* remove(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* remove(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const ids = args.slice(1).map((id) => readId(id));
-  const stream = yield* Stream.open(arg(args, 0), context);
+  const stream = Stream.open(context.keyspace, arg(args, 0), context);
   if (!stream.isThere) return 0;
   let removed = 0;
-  for (const id of ids) if (yield* stream.remove(id)) removed++;
-  yield* stream.save();
+  yield* forEachPaced(ids, (id) => stream.remove(id) && removed++);
+  stream.save();
+  if (removed > 0) context.notify('t', 'xdel', stream.key);
   return removed;
 }
 
 const ranging = (isReversed: boolean) =>
-  function* (args: readonly Buffer[]): CommandHandler {
+  function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const [start, end] = isReversed ? [arg(args, 2), arg(args, 1)] : [arg(args, 1), arg(args, 2)];
     const [from, to] = readRange(start, end);
     if (args.length !== 3 && (args.length !== 5 || word(args, 3) !== 'count')) throw syntaxError();
     const count = args.length === 3 ? Infinity : integer(arg(args, 4));
-    const stream = yield* Stream.open(arg(args, 0));
+    const stream = Stream.open(context.keyspace, arg(args, 0));
     if (!stream.isThere) return [];
     if (count <= 0) return { type: 'no-array' };
     return yield* mapPaced(yield* stream.range(from, to, count, isReversed), entryReply);
   };
 
-function* setLastId(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* setLastId(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const lastId = readId(arg(args, 1));
   let [added, deletedId]: [number | undefined, bigint | undefined] = [undefined, undefined];
   for (let i = 2; i < args.length; i += 2) {
@@ -189,7 +202,7 @@ function* setLastId(args: readonly Buffer[], context: HandlerContext): CommandHa
       }
     } else throw syntaxError();
   }
-  const stream = yield* Stream.open(arg(args, 0), context);
+  const stream = Stream.open(context.keyspace, arg(args, 0), context);
   if (!stream.isThere) throw new CommandError('ERR no such key');
   if (lastId < stream.deletedId) {
     throw new CommandError('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
@@ -204,14 +217,21 @@ function* setLastId(args: readonly Buffer[], context: HandlerContext): CommandHa
   stream.lastId = lastId;
   stream.added = added ?? stream.added;
   stream.deletedId = deletedId || stream.deletedId;
-  yield* stream.save();
+  stream.save();
+  context.notify('t', 'xsetid', stream.key);
   return OK;
 }
 
-const length = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'get', key: arg(args, 0), hash: { type: 'fields', names: [ROOT_NAME], of: 'stream' } }, ({ value }) =>
-    countIn(valuesIn(value, 1)[0]),
-  );
+const XDEL: CommandRow = {
+  name: 'xdel',
+  arity: -3,
+  flags: ['write', 'fast'],
+  since: '5.0.0',
+  usage: 'key id [id ...]',
+  summary: 'Removes entries by ID',
+  elements: { ...COUNTED_ELEMENTS, check: readId },
+  handler: remove,
+};
 
 const ROWS: readonly CommandRow[] = [
   {
@@ -221,21 +241,9 @@ const ROWS: readonly CommandRow[] = [
     since: '5.0.0',
     usage: 'key',
     summary: 'Returns the number of entries',
-    plan: length,
+    isDirect: true,
+    handler: countingElements('stream'),
   },
-];
-
-const XDEL: HandlerRow = {
-  name: 'xdel',
-  arity: -3,
-  flags: ['write', 'fast'],
-  since: '5.0.0',
-  usage: 'key id [id ...]',
-  summary: 'Removes entries by ID',
-  handler: remove,
-};
-
-const COURSES: readonly HandlerRow[] = [
   {
     name: 'xadd',
     arity: -5,
@@ -279,8 +287,7 @@ const TRIMMED_A_STEP = Math.ceil(A_STEP / TRIMMED_TOGETHER) * TRIMMED_TOGETHER;
 
 export const STREAM_COMMANDS: readonly Command[] = [
   ...ROWS.map((row) => toCommand('stream', row)),
-  ...COURSES.map((row) => handlerCommand('stream', row)),
-  removingNamed('stream', XDEL, 1),
+  toCommand('stream', XDEL),
   removingCommand(
     'stream',
     {

@@ -1,26 +1,29 @@
 /** Implements the consumer-group commands, except for reading (stream-read.ts). */
 import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
+import { type Entry, entryBytes, Stream } from '../../types/stream.js';
+import type { Group } from '../../types/stream-group.js';
+import { idText, MAX_ID } from '../../types/stream-id.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandFlag,
+  type CommandRow,
   integer,
   integerFrom,
   syntaxError,
+  COUNTED_ELEMENTS,
+  toCommand,
   word,
 } from '../exec/command.js';
-import type { CommandHandler, HandlerContext } from '../exec/plan.js';
+import type { CommandContext } from '../exec/handler.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { type HandlerRow, handlerCommand } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
-import { A_STEP, type Removal, removingCommand, removingNamed } from './removal-in-steps.js';
-import { type Entry, entryBytes, Stream } from './stream.js';
+import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 import { entryReply } from './stream-commands.js';
-import type { Group } from './stream-group.js';
-import { idText, MAX_ID, readId, readRange } from './stream-id.js';
-import { entriesUpTo } from './stream-read.js';
+import { readId, readRange } from './stream-id.js';
+import { consumerOf } from './stream-read.js';
 
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
 const NO_ARRAY: Reply = { type: 'no-array' };
@@ -35,27 +38,28 @@ interface Opened {
 }
 
 /** @throws CommandError with NOGROUP if the key or the group does not exist. */
-function* openGroup(key: Buffer, name: Buffer, context: HandlerContext): Steps<Opened> {
-  const stream = yield* Stream.open(key, context);
-  const group = yield* stream.group(name);
+function openGroup(key: Buffer, name: Buffer, context: CommandContext): Opened {
+  const stream = Stream.open(context.keyspace, key, context);
+  const group = stream.group(name);
   if (group !== undefined) return { stream, group };
   const shown = Buffer.from(nameOf(key)).toString();
   throw new CommandError(`NOGROUP No such key '${shown}' or consumer group '${name.toString()}'`);
 }
 
-function* acknowledge(args: readonly Buffer[], context: HandlerContext): CommandHandler {
-  const stream = yield* Stream.open(arg(args, 0), context);
-  const group = yield* stream.group(arg(args, 1));
+function* acknowledge(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const stream = Stream.open(context.keyspace, arg(args, 0), context);
+  const group = stream.group(arg(args, 1));
   if (group === undefined) return 0;
   const ids = args.slice(2).map((id) => readId(id));
   let settled = 0;
   for (const id of ids) if (yield* group.settle(id)) settled++;
-  if (settled > 0) group.save();
-  if (settled > 0) yield* stream.save();
+  if (settled === 0) return 0;
+  group.save();
+  stream.save();
   return settled;
 }
 
-function* pending(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* pending(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const options = args.slice(2);
   let leastIdleMs = 0;
   if (options.length > 0 && word(options, 0) === 'idle') {
@@ -66,11 +70,11 @@ function* pending(args: readonly Buffer[], context: HandlerContext): CommandHand
   if (options.length > 0 && (options.length < 3 || options.length > 4)) throw syntaxError();
   const range = options.length > 0 ? readRange(arg(options, 0), arg(options, 1)) : undefined;
   const count = range === undefined ? 0 : Math.max(0, integer(arg(options, 2)));
-  const { group } = yield* openGroup(arg(args, 0), arg(args, 1), context);
+  const { group } = openGroup(arg(args, 0), arg(args, 1), context);
   if (range === undefined) return yield* pendingInShort(group);
-  const consumer = options.length > 3 ? yield* group.consumers.find(arg(options, 3)) : undefined;
+  const consumer = options.length > 3 ? group.consumers.find(arg(options, 3)) : undefined;
   if (options.length > 3 && consumer === undefined) return [];
-  const nowMs = Date.now();
+  const { nowMs } = context;
   const [from, to] = range;
   const deliveredByMs = leastIdleMs > 0 ? nowMs - leastIdleMs : Infinity;
   const found = yield* group.findPending({ from, to, count, consumer, deliveredByMs });
@@ -79,10 +83,10 @@ function* pending(args: readonly Buffer[], context: HandlerContext): CommandHand
   });
 }
 
-function* pendingInShort(group: Group): Steps<Reply> {
+function* pendingInShort(group: Group): Paced<Reply> {
   const total = group.pendingCount;
   if (total === 0) return [0, null, null, NO_ARRAY];
-  const [first, last] = yield* group.pendingBounds();
+  const [first, last] = group.pendingBounds();
   const busy = yield* group.busyConsumers();
   return [total, idText(first), idText(last), busy.map(({ name, pending: count }) => [name, String(count)])];
 }
@@ -125,15 +129,15 @@ function claimOptionsIn(args: readonly Buffer[], nowMs: number): ClaimOptions {
   return { ...options, deliveredMs, deliveries };
 }
 
-function* claim(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const leastIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
   );
-  const nowMs = Date.now();
+  const { nowMs } = context;
   const options = claimOptionsIn(args.slice(4), nowMs);
-  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1), context);
-  const consumer = yield* group.consumers.findOrCreate(arg(args, 2), nowMs);
+  const { stream, group } = openGroup(arg(args, 0), arg(args, 1), context);
+  const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
   if (options.lastId > group.lastId) group.lastId = options.lastId;
   const claimed: Entry[] = [];
@@ -141,8 +145,8 @@ function* claim(args: readonly Buffer[], context: HandlerContext): CommandHandle
   let bytes = 0;
   for (const id of options.ids) {
     if (claimed.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
-    const old = yield* group.pendingOf(id);
-    const entry = yield* stream.find(id);
+    const old = group.pendingOf(id);
+    const entry = stream.find(id);
     if (entry === undefined) {
       yield* group.settle(id);
       continue;
@@ -156,11 +160,11 @@ function* claim(args: readonly Buffer[], context: HandlerContext): CommandHandle
   }
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
-  yield* stream.save();
+  stream.save();
   return claimed.map((entry) => (options.isShort ? idText(entry.id) : entryReply(entry)));
 }
 
-function* claimOld(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const leastIdleMs = Math.max(
     0,
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XAUTOCLAIM'),
@@ -175,9 +179,9 @@ function* claimOld(args: readonly Buffer[], context: HandlerContext): CommandHan
     } else if (option === 'justid') isShort = true;
     else throw syntaxError();
   }
-  const { stream, group } = yield* openGroup(arg(args, 0), arg(args, 1), context);
-  const nowMs = Date.now();
-  const consumer = yield* group.consumers.findOrCreate(arg(args, 2), nowMs);
+  const { stream, group } = openGroup(arg(args, 0), arg(args, 1), context);
+  const { nowMs } = context;
+  const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
   const granted = context.quota.grant(Math.min(count, group.pendingCount, LIMITS.maxGroupReadEntries));
   const claimed: Entry[] = [];
@@ -188,7 +192,7 @@ function* claimOld(args: readonly Buffer[], context: HandlerContext): CommandHan
   while (next !== undefined && attempts-- > 0) {
     if (claimed.length + deleted.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const { id, deliveredMs, deliveries } = next;
-    const entry = yield* stream.find(id);
+    const entry = stream.find(id);
     if (entry === undefined) {
       yield* group.settle(id);
       deleted.push(id);
@@ -202,7 +206,7 @@ function* claimOld(args: readonly Buffer[], context: HandlerContext): CommandHan
   }
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
-  yield* stream.save();
+  stream.save();
   const entries = claimed.map((entry) => (isShort ? idText(entry.id) : entryReply(entry)));
   return [idText(next?.id ?? 0n), entries, deleted.map(idText)];
 }
@@ -211,7 +215,7 @@ function idOrLast(text: Buffer, { lastId }: Stream): bigint {
   return text.toString('latin1') === '$' ? lastId : readId(text);
 }
 
-function* manage(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* manage(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const subcommand = word(args, 0);
   const wanted = ARITY.get(subcommand);
   if (wanted === undefined) {
@@ -230,30 +234,32 @@ function* manage(args: readonly Buffer[], context: HandlerContext): CommandHandl
     } else throw syntaxError();
   }
   const [key, name] = [arg(args, 1), arg(args, 2)];
-  const stream = yield* Stream.open(key, context);
+  const stream = Stream.open(context.keyspace, key, context);
   if (!stream.isThere && !makesStream) throw new CommandError(NO_STREAM);
-  const found = yield* stream.group(name);
+  const found = stream.group(name);
   if (subcommand === 'create') {
     const lastId = idOrLast(arg(args, 3), stream);
     if (found !== undefined) throw new CommandError('BUSYGROUP Consumer Group name already exists');
-    const group = yield* stream.createGroup(name);
+    const group = stream.createGroup(name);
     Object.assign(group, { lastId, entriesRead });
     group.save();
-    yield* stream.save();
+    stream.save();
+    context.notify('t', 'xgroup-create', key);
     return OK;
   }
   if (subcommand === 'destroy') {
     if (!(yield* stream.removeGroup(name))) return 0;
-    yield* stream.save();
+    stream.save();
+    context.notify('t', 'xgroup-destroy', key);
     return 1;
   }
   if (found === undefined) {
     const shown = Buffer.from(nameOf(key)).toString();
     throw new CommandError(`NOGROUP No such consumer group '${name.toString()}' for key name '${shown}'`);
   }
-  const reply = yield* change(subcommand, args, { stream, group: found, entriesRead });
+  const reply = yield* change(context, subcommand, args, { stream, group: found, entriesRead });
   found.save();
-  yield* stream.save();
+  stream.save();
   return reply;
 }
 
@@ -269,47 +275,53 @@ const ARITY: ReadonlyMap<string, number> = new Map([
 ]);
 
 function* change(
+  context: CommandContext,
   subcommand: string,
   args: readonly Buffer[],
   { stream, group, entriesRead }: Opened & { readonly entriesRead: number | undefined },
-): Steps<Reply> {
+): Paced<Reply> {
   if (subcommand === 'setid') {
     const text = arg(args, 3).toString('latin1');
     group.lastId = text === '-' ? 0n : text === '+' ? MAX_ID : idOrLast(arg(args, 3), stream);
     group.entriesRead = entriesRead;
+    context.notify('t', 'xgroup-setid', stream.key);
     return OK;
   }
   const name = arg(args, 3);
-  const known = yield* group.consumers.find(name);
-  if (subcommand === 'delconsumer') return known === undefined ? 0 : yield* group.removeConsumer(known);
-  yield* group.consumers.findOrCreate(name, Date.now());
-  return known === undefined ? 1 : 0;
+  const known = group.consumers.find(name);
+  if (subcommand === 'createconsumer') {
+    consumerOf(context, stream, group, name);
+    return known === undefined ? 1 : 0;
+  }
+  if (known === undefined) return 0;
+  context.notify('t', 'xgroup-delconsumer', stream.key);
+  return yield* group.removeConsumer(known);
 }
 
 /** Returns the number of entries that a group has yet to read, or null if that cannot be determined. */
-export function* lagOf(stream: Stream, group: Group): Steps<number | null> {
+export function lagOf(stream: Stream, group: Group): number | null {
   const { added, deletedId } = stream;
   if (stream.length === 0) return 0;
-  const firstId = yield* stream.firstId();
+  const firstId = stream.firstId();
   // Entries that were trimmed before the group read them are no lag.
   if (group.lastId < firstId && deletedId < firstId) return stream.length;
   const isWhole = deletedId === 0n || deletedId < group.lastId;
-  const read =
-    group.entriesRead !== undefined && isWhole ? group.entriesRead : yield* entriesUpTo(stream, group.lastId);
+  const read = group.entriesRead !== undefined && isWhole ? group.entriesRead : stream.entriesUpTo(group.lastId);
   return read === undefined ? null : added - read;
 }
 
-const XACK: HandlerRow = {
+const XACK: CommandRow = {
   name: 'xack',
   arity: -4,
   flags: WRITE,
   since: '5.0.0',
   usage: 'key group id [id ...]',
   summary: 'Acknowledges pending entries',
+  elements: { ...COUNTED_ELEMENTS, start: () => 2, check: readId },
   handler: acknowledge,
 };
 
-const COURSES: readonly HandlerRow[] = [
+const ROWS: readonly CommandRow[] = [
   {
     name: 'xpending',
     arity: -3,
@@ -342,7 +354,7 @@ const COURSES: readonly HandlerRow[] = [
   },
 ];
 
-const XGROUP: HandlerRow = {
+const XGROUP: CommandRow = {
   name: 'xgroup',
   arity: -2,
   flags: ['write', 'denyoom'],
@@ -365,7 +377,7 @@ const REMOVAL_IN_STEPS: Removal = {
 };
 
 export const GROUP_COMMANDS: readonly Command[] = [
-  removingNamed('stream', XACK, 2),
-  ...COURSES.map((row) => handlerCommand('stream', row)),
+  toCommand('stream', XACK),
+  ...ROWS.map((row) => toCommand('stream', row)),
   removingCommand('stream', XGROUP, REMOVAL_IN_STEPS),
 ];

@@ -1,49 +1,47 @@
 /** Implements XINFO, which describes a stream. */
+import type { Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
-import { arg, type Command, CommandError, integer, syntaxError, word } from '../exec/command.js';
-import type { CommandHandler } from '../exec/plan.js';
+import { Stream } from '../../types/stream.js';
+import type { Consumer } from '../../types/stream-consumers.js';
+import type { Group } from '../../types/stream-group.js';
+import { idText, MAX_ID } from '../../types/stream-id.js';
+import { arg, type Command, CommandError, integer, syntaxError, toCommand, word } from '../exec/command.js';
+import type { CommandContext } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
-import { handlerCommand } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
-import { Stream } from './stream.js';
 import { entryReply } from './stream-commands.js';
-import type { Consumer } from './stream-consumers.js';
-import type { Group } from './stream-group.js';
 import { lagOf } from './stream-group-commands.js';
-import { idText, MAX_ID } from './stream-id.js';
 
 const map = (entries: Readonly<Record<string, Reply>>): Reply => ({ type: 'map', entries: Object.entries(entries) });
 /** The default number of entries and pending entries that FULL shows. */
 const SHOWN = 10;
 
-function* groupsOf(stream: Stream): Steps<readonly (readonly [name: Uint8Array, group: Group])[]> {
+function groupsOf(stream: Stream): readonly (readonly [name: Uint8Array, group: Group])[] {
   const groups: (readonly [Uint8Array, Group])[] = [];
   for (const name of [...stream.groupNames].sort((a, b) => Buffer.compare(a, b))) {
-    const group = yield* stream.group(name);
+    const group = stream.group(name);
     if (group !== undefined) groups.push([name, group]);
   }
   return groups;
 }
 
-function* describeGroup(stream: Stream, name: Uint8Array, group: Group): Steps<Reply> {
+function describeGroup(stream: Stream, name: Uint8Array, group: Group): Reply {
   return map({
     name,
     consumers: group.consumers.count,
     pending: group.pendingCount,
     'last-delivered-id': idText(group.lastId),
     'entries-read': group.entriesRead ?? null,
-    lag: yield* lagOf(stream, group),
+    lag: lagOf(stream, group),
   });
 }
 
 const idleMs = (nowMs: number, sinceMs: number): number => (sinceMs === 0 ? -1 : Math.max(0, nowMs - sinceMs));
 
-function describeConsumer({ name, pending, seenMs, activeMs }: Consumer): Reply {
-  const nowMs = Date.now();
+function describeConsumer({ name, pending, seenMs, activeMs }: Consumer, nowMs: number): Reply {
   return map({ name, pending, idle: idleMs(nowMs, seenMs), inactive: idleMs(nowMs, activeMs) });
 }
 
-function* inShort(stream: Stream): Steps<Readonly<Record<string, Reply>>> {
+function inShort(stream: Stream): Readonly<Record<string, Reply>> {
   return {
     length: stream.length,
     // Of trees that there are not: programs look for them.
@@ -53,25 +51,25 @@ function* inShort(stream: Stream): Steps<Readonly<Record<string, Reply>>> {
     'last-generated-id': idText(stream.lastId),
     'max-deleted-entry-id': idText(stream.deletedId),
     'entries-added': stream.added,
-    'recorded-first-entry-id': idText(yield* stream.firstId()),
+    'recorded-first-entry-id': idText(stream.firstId()),
   };
 }
 
-function* describe(stream: Stream): Steps<Reply> {
+function* describe(stream: Stream): Paced<Reply> {
   const [first] = yield* stream.range(0n, MAX_ID, 1);
   const [last] = yield* stream.range(0n, MAX_ID, 1, true);
   return map({
-    ...(yield* inShort(stream)),
+    ...inShort(stream),
     groups: stream.groupNames.length,
     'first-entry': first === undefined ? null : entryReply(first),
     'last-entry': last === undefined ? null : entryReply(last),
   });
 }
 
-function* describeFully(stream: Stream, count: number): Steps<Reply> {
+function* describeFully(stream: Stream, count: number): Paced<Reply> {
   const entries = (yield* stream.range(0n, MAX_ID, count)).map(entryReply);
   const groups: Reply[] = [];
-  for (const [name, group] of yield* groupsOf(stream)) {
+  for (const [name, group] of groupsOf(stream)) {
     const pending = yield* group.findPending({ count });
     const consumers: Reply[] = [];
     for (const consumer of yield* group.consumers.all()) {
@@ -91,7 +89,7 @@ function* describeFully(stream: Stream, count: number): Steps<Reply> {
         name,
         'last-delivered-id': idText(group.lastId),
         'entries-read': group.entriesRead ?? null,
-        lag: yield* lagOf(stream, group),
+        lag: lagOf(stream, group),
         'pel-count': group.pendingCount,
         pending: pending.map(({ id, consumer, deliveredMs, deliveries }) => {
           return [idText(id), consumer.name, deliveredMs, deliveries];
@@ -100,10 +98,10 @@ function* describeFully(stream: Stream, count: number): Steps<Reply> {
       }),
     );
   }
-  return map({ ...(yield* inShort(stream)), entries, groups });
+  return map({ ...inShort(stream), entries, groups });
 }
 
-function* look(args: readonly Buffer[]): CommandHandler {
+function* look(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const subcommand = word(args, 0);
   if (!['stream', 'groups', 'consumers'].includes(subcommand)) {
     throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try XINFO HELP.`);
@@ -112,17 +110,18 @@ function* look(args: readonly Buffer[]): CommandHandler {
   if (args.length < wanted || (args.length > wanted && subcommand !== 'stream')) {
     throw new CommandError(`ERR wrong number of arguments for 'xinfo|${subcommand}' command`);
   }
-  const stream = yield* Stream.open(arg(args, 1));
+  const stream = Stream.open(context.keyspace, arg(args, 1));
   if (!stream.isThere) throw new CommandError('ERR no such key');
   if (subcommand === 'groups') {
     const groups: Reply[] = [];
-    for (const [name, group] of yield* groupsOf(stream)) groups.push(yield* describeGroup(stream, name, group));
+    for (const [name, group] of groupsOf(stream)) groups.push(describeGroup(stream, name, group));
     return groups;
   }
   if (subcommand === 'consumers') {
     const name = arg(args, 2);
-    const group = yield* stream.group(name);
-    if (group !== undefined) return (yield* group.consumers.all()).map(describeConsumer);
+    const group = stream.group(name);
+    if (group !== undefined)
+      return (yield* group.consumers.all()).map((consumer) => describeConsumer(consumer, context.nowMs));
     throw new CommandError(
       `NOGROUP No such consumer group '${name.toString()}' for key name '${Buffer.from(nameOf(arg(args, 1))).toString()}'`,
     );
@@ -134,7 +133,7 @@ function* look(args: readonly Buffer[]): CommandHandler {
   return yield* describeFully(stream, count);
 }
 
-export const XINFO_COMMAND: Command = handlerCommand('stream', {
+export const XINFO_COMMAND: Command = toCommand('stream', {
   name: 'xinfo',
   arity: -2,
   flags: ['readonly'],

@@ -1,21 +1,31 @@
 /** Implements XREAD and XREADGROUP, which read new stream entries and may block. */
 import { LIMITS } from '../../base/limits.js';
+import { mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { isStorableKey } from '../../store/requests.js';
-import { arg, type Command, CommandError, integer, NO_KEYS, syntaxError, word } from '../exec/command.js';
-import { mapPaced } from '../exec/pacing.js';
-import type { CommandHandler, HandlerContext } from '../exec/plan.js';
-import type { RedisClient } from '../server/redis-client.js';
+import { entryBytes, lastIdIn, STATE_NAME, Stream } from '../../types/stream.js';
+import type { Consumer } from '../../types/stream-consumers.js';
+import type { Group } from '../../types/stream-group.js';
+import { idText, MAX_ID } from '../../types/stream-id.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandRow,
+  integer,
+  NO_KEYS,
+  syntaxError,
+  toCommand,
+  word,
+} from '../exec/command.js';
+import type { CommandContext } from '../exec/handler.js';
+import { runHandler } from '../exec/run-command.js';
 import type { Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 import { takeOrWait } from './blocking-command.js';
-import { type HandlerRow, handlerCommand, runHandler } from './collection-command.js';
-import type { Steps } from './collection-draft.js';
-import { entryBytes, lastIdIn, STATE_NAME, Stream } from './stream.js';
 import { entryReply } from './stream-commands.js';
-import type { Consumer } from './stream-consumers.js';
-import type { Group } from './stream-group.js';
-import { idText, MAX_ID, readId } from './stream-id.js';
+import { readId } from './stream-id.js';
 
 interface Reading {
   readonly keys: readonly Buffer[];
@@ -100,33 +110,39 @@ function checkId(id: string, isOfGroup: boolean): void {
   if (!['>', '$', '+'].includes(id)) readId(Buffer.from(id));
 }
 
-const told = (found: readonly (readonly [Buffer, Reply])[]): Reply => {
+const byStream = (found: readonly (readonly [Buffer, Reply])[]): Reply => {
   if (found.length === 0) return { type: 'no-array' };
   return { type: 'map', entries: found.map(([key, entries]) => [nameOf(key), entries]), isNested: true };
 };
 
 /** Returns the ID after which XREAD begins: `$` is the last ID, and `+` the one just before the last entry. */
-function* startOf(stream: Stream, id: Buffer): Steps<bigint> {
+function* startOf(stream: Stream, id: Buffer): Paced<bigint> {
   const text = id.toString('latin1');
   if (text !== '+') return text === '$' ? stream.lastId : readId(id);
   const [last] = yield* stream.range(0n, MAX_ID, 1, true);
   return last === undefined ? stream.lastId : last.id - 1n;
 }
 
-function* read(args: readonly Buffer[], { quota }: HandlerContext): CommandHandler {
+function* read(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { keys, ids, count } = readingIn('xread', args);
   ids.forEach((id) => checkId(id.toString('latin1'), false));
   const found: (readonly [Buffer, Reply])[] = [];
   for (const [i, key] of keys.entries()) {
     const id = arg(ids, i);
-    const stream = yield* Stream.open(key);
+    const stream = Stream.open(context.keyspace, key);
     const after = yield* startOf(stream, id);
-    const available = after < MAX_ID ? stream.length - (yield* stream.rankOf(after + 1n)) : 0;
+    const available = after < MAX_ID ? stream.length - stream.rankOf(after + 1n) : 0;
     if (available === 0) continue;
-    const entries = yield* stream.range(after + 1n, MAX_ID, quota.grant(Math.min(count, available)));
+    const entries = yield* stream.range(after + 1n, MAX_ID, context.quota.grant(Math.min(count, available)));
     found.push([key, yield* mapPaced(entries, entryReply)]);
   }
-  return told(found);
+  return byStream(found);
+}
+
+/** Returns the consumer with this name, and creates it if necessary. */
+export function consumerOf(context: CommandContext, { key }: Stream, { consumers }: Group, name: Uint8Array): Consumer {
+  if (consumers.find(name) === undefined) context.notify('t', 'xgroup-createconsumer', key);
+  return consumers.findOrCreate(name, context.nowMs);
 }
 
 interface ReadStream {
@@ -135,16 +151,13 @@ interface ReadStream {
 }
 
 /** Opens all streams and groups before anything is delivered. A key may be named twice. */
-function* openAll(
-  { keys, ids, group: names }: Reading,
-  context: HandlerContext,
-): Steps<ReadonlyMap<string, ReadStream>> {
+function openAll({ keys, ids, group: names }: Reading, context: CommandContext): ReadonlyMap<string, ReadStream> {
   const name = names?.[0] ?? Buffer.alloc(0);
   const all = new Map<string, ReadStream>();
   for (const [i, key] of keys.entries()) {
     const text = key.toString('latin1');
-    const stream = all.get(text)?.stream ?? (yield* Stream.open(key, context));
-    const group = all.get(text)?.group ?? (yield* stream.group(name));
+    const stream = all.get(text)?.stream ?? Stream.open(context.keyspace, key, context);
+    const group = all.get(text)?.group ?? stream.group(name);
     if (group === undefined) {
       const pair = `No such key '${Buffer.from(nameOf(key)).toString()}' or consumer group '${name.toString()}'`;
       throw new CommandError(`NOGROUP ${pair} in XREADGROUP with GROUP option`);
@@ -155,10 +168,10 @@ function* openAll(
   return all;
 }
 
-function* readOfGroup(args: readonly Buffer[], context: HandlerContext): CommandHandler {
+function* readOfGroup(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const reading = readingIn('xreadgroup', args);
   const consumerName = reading.group?.[1] ?? Buffer.alloc(0);
-  const all = yield* openAll(reading, context);
+  const all = openAll(reading, context);
   const found: (readonly [Buffer, Reply])[] = [];
   const count = Math.min(reading.count, LIMITS.maxGroupReadEntries);
   const maxBytes = LIMITS.maxGroupReadBytes / reading.keys.length;
@@ -166,8 +179,8 @@ function* readOfGroup(args: readonly Buffer[], context: HandlerContext): Command
     const opened = all.get(key.toString('latin1'));
     if (opened === undefined) continue;
     const { stream, group } = opened;
-    const nowMs = Date.now();
-    const consumer = yield* group.consumers.findOrCreate(consumerName, nowMs);
+    const { nowMs } = context;
+    const consumer = consumerOf(context, stream, group, consumerName);
     const delivery = { consumer, nowMs, count, maxBytes, quota: context.quota };
     const id = arg(reading.ids, i);
     const isNew = id.toString('latin1') === '>';
@@ -180,13 +193,13 @@ function* readOfGroup(args: readonly Buffer[], context: HandlerContext): Command
     if (entries.length > 0) consumer.seenMs = nowMs;
     if (entries.length > 0 && isNew && !reading.isSettled) consumer.activeMs = nowMs;
     group.save();
-    yield* stream.save();
+    stream.save();
     if (entries.length > 0 || !isNew) found.push([key, entries]);
   }
-  return told(found);
+  return byStream(found);
 }
 
-interface Delivery extends Pick<HandlerContext, 'quota'> {
+interface Delivery extends Pick<CommandContext, 'quota'> {
   readonly consumer: Consumer;
   readonly nowMs: number;
   /** `count` and `maxBytes` are upper bounds. The consumer gets the rest with its next read. */
@@ -199,13 +212,13 @@ function* deliverNew(
   group: Group,
   { consumer, nowMs, count, maxBytes, quota }: Delivery,
   isSettled: boolean,
-): Steps<Reply[]> {
+): Paced<Reply[]> {
   if (group.lastId >= stream.lastId) return [];
-  const first = yield* stream.rankOf(group.lastId + 1n);
+  const first = stream.rankOf(group.lastId + 1n);
   const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
-  const firstId = yield* stream.firstId();
+  const firstId = stream.firstId();
   for (const { id } of entries) {
-    yield* countRead(stream, group, id, firstId);
+    countRead(stream, group, id, firstId);
     if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
   }
   return entries.map(entryReply);
@@ -215,24 +228,10 @@ function* deliverNew(
  * Advances the group to that entry. Its counter is incremented only if no entry that it has not read was trimmed or
  * deleted.
  */
-function* countRead(stream: Stream, group: Group, id: bigint, firstId: bigint): Steps<void> {
+function countRead(stream: Stream, group: Group, id: bigint, firstId: bigint): void {
   const isContiguous = group.lastId >= firstId && (stream.deletedId === 0n || stream.deletedId < group.lastId);
-  group.entriesRead =
-    group.entriesRead !== undefined && isContiguous ? group.entriesRead + 1 : yield* entriesUpTo(stream, id);
+  group.entriesRead = group.entriesRead !== undefined && isContiguous ? group.entriesRead + 1 : stream.entriesUpTo(id);
   group.lastId = id;
-}
-
-/** Returns the number of entries ever added up to that ID, or undefined if that cannot be determined. */
-export function* entriesUpTo(stream: Stream, id: bigint): Steps<number | undefined> {
-  const { added, length, lastId, deletedId } = stream;
-  if (added === 0) return 0;
-  if (length === 0 && id <= lastId) return added;
-  if (id !== 0n && id < deletedId) return undefined;
-  if (id === lastId) return added;
-  if (id > lastId) return undefined;
-  const first = yield* stream.firstId();
-  if (deletedId !== 0n && deletedId >= first) return undefined;
-  return id < first ? added - length : id === first ? added - length + 1 : undefined;
 }
 
 /** Delivers the consumer's own pending entries again. */
@@ -241,13 +240,13 @@ function* repeat(
   group: Group,
   { consumer, nowMs, count, maxBytes, quota }: Delivery,
   after: bigint,
-): Steps<Reply[]> {
+): Paced<Reply[]> {
   if (after >= MAX_ID) return [];
   const granted = quota.grant(Math.min(count, consumer.pending));
   const replies: Reply[] = [];
   let bytes = 0;
   for (const one of yield* group.findPending({ from: after + 1n, count: granted, consumer })) {
-    const entry = yield* stream.find(one.id);
+    const entry = stream.find(one.id);
     replies.push(entry === undefined ? [idText(one.id), { type: 'no-array' }] : entryReply(entry));
     if (entry === undefined) continue;
     yield* group.deliver({ ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
@@ -270,8 +269,8 @@ async function withIds({ requests }: RedisClient, args: readonly Buffer[], readi
   return words;
 }
 
-function readCommand(row: HandlerRow): Command {
-  const command: Command = handlerCommand('stream', {
+function readCommand(row: CommandRow): Command {
+  const command: Command = toCommand('stream', {
     ...row,
     keys: NO_KEYS,
     findKeys: placesOfKeys,
@@ -284,8 +283,8 @@ function readCommand(row: HandlerRow): Command {
         all.filter((_, i) => !reading.blockAt.includes(i));
       if (waitMs === undefined || client.isExecuting) return runHandler(client, command, withoutBlock(args));
       const words = await withIds(client, args, reading);
-      const attempt = (): Promise<Reply> => runHandler(client, command, withoutBlock(words));
-      const take = (): Promise<Reply> => runHandler(client, command, words);
+      const attempt = async (): Promise<Reply> => runHandler(client, command, withoutBlock(words));
+      const take = async (): Promise<Reply> => runHandler(client, command, words);
       // Consumers of a group share the entries, all others get each.
       const kind = group && `group ${group[0].toString('latin1')}`;
       const ofGroup = kind === undefined ? {} : ({ kind, needsKeys: true } as const);

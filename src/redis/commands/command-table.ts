@@ -1,11 +1,10 @@
 /** Lists all commands of the Redis port. The output of COMMAND and the manual are generated from this table. */
-import { aclCommands } from './acl-commands.js';
 import { BLOCKING_COMMANDS } from '../collections/blocking-commands.js';
 import { LIST_COMMANDS } from '../collections/list-commands.js';
 import { SET_COMMANDS } from '../collections/set-commands.js';
 import { SORT_COMMANDS } from '../collections/sort-command.js';
-import { SORTED_SET_COMMANDS } from '../collections/sorted-set-commands.js';
 import { SORTED_SET_COMBINING_COMMANDS } from '../collections/sorted-set-combining.js';
+import { SORTED_SET_COMMANDS } from '../collections/sorted-set-commands.js';
 import { SORTED_SET_RANGE_COMMANDS } from '../collections/sorted-set-range-commands.js';
 import { STREAM_COMMANDS } from '../collections/stream-commands.js';
 import { GROUP_COMMANDS } from '../collections/stream-group-commands.js';
@@ -13,18 +12,19 @@ import { XINFO_COMMAND } from '../collections/stream-info.js';
 import { READ_COMMANDS } from '../collections/stream-read.js';
 import { CommandError, word, type Command } from '../exec/command.js';
 import { helpOf } from '../exec/command-rows.js';
+import { aclCommands } from './acl-commands.js';
 import { CLUSTER_COMMANDS } from './cluster-commands.js';
 import { CONNECTION_COMMANDS } from './connection-commands.js';
-import { REPLICATION_COMMANDS } from './replication-commands.js';
 import { DUMP_COMMANDS } from './dump-commands.js';
 import { HASH_COMMANDS } from './hash-commands.js';
 import { KEY_COMMANDS } from './key-commands.js';
-import { SCRIPT_COMMANDS } from './script-commands.js';
-import { serverCommands } from './server-commands.js';
+import { MONITORING_COMMANDS } from './monitoring-commands.js';
 import { OBJECT_COMMAND } from './object-command.js';
 import { PUBSUB_COMMANDS } from './pubsub-commands.js';
 import { RENAME_COMMANDS } from './rename-commands.js';
-import { MONITORING_COMMANDS } from './monitoring-commands.js';
+import { REPLICATION_COMMANDS } from './replication-commands.js';
+import { SCRIPT_COMMANDS } from './script-commands.js';
+import { serverCommands } from './server-commands.js';
 import { STRING_COMMANDS } from './string-commands.js';
 import { TRANSACTION_COMMANDS } from './transaction-commands.js';
 
@@ -77,7 +77,7 @@ const CONTAINERS = [
 
 function withHelp(command: Command): Command {
   if (!CONTAINERS.includes(command.name)) return command;
-  const { run, plan } = command;
+  const { run, handler } = command;
   const asksHelp = (args: readonly Buffer[]): boolean => {
     if (args.length === 0 || word(args, 0) !== 'help') return false;
     if (args.length > 1) throw new CommandError(`ERR wrong number of arguments for '${command.name}|help' command`);
@@ -86,7 +86,7 @@ function withHelp(command: Command): Command {
   return {
     ...command,
     ...(run && { run: (client, args) => (asksHelp(args) ? helpOf(command) : run(client, args)) }),
-    ...(plan && { plan: (args) => (asksHelp(args) ? { requests: [], toReply: () => helpOf(command) } : plan(args)) }),
+    ...(handler && { handler: (context, args) => (asksHelp(args) ? helpOf(command) : handler(context, args)) }),
   };
 }
 

@@ -2,10 +2,10 @@
 import { asDcacheError } from '../../base/errors.js';
 import { DEFAULT_USER } from '../../cluster/users/users.js';
 import { arg, CommandError, NO_KEYS, syntaxError, word, type Command, type CommandFlag } from '../exec/command.js';
-import { CLIENT_COMMAND, clientName } from './client-command.js';
 import { databaseNumber, requireDatabase } from '../exec/database-number.js';
-import type { RedisClient } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { CLIENT_COMMAND, clientName } from './client-command.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
@@ -91,9 +91,9 @@ function select(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
     client.database = database;
     return OK;
   };
-  if (database === 0 || node.owners !== undefined || node.service.hasDatabases) return choose();
+  if (database === 0 || node.owners !== undefined || node.service.features.databases) return choose();
   // A new cluster knows them in a moment.
-  return node.service.untilDatabases().then(choose);
+  return node.service.untilFeature('databases').then(choose);
 }
 
 type Row = Omit<Command, 'group' | 'keys'>;

@@ -1,19 +1,11 @@
 /** Implements DUMP and RESTORE, which tools use to copy keys between servers. */
-import { anyIn } from '../../store/hashes/hash-answers.js';
-import type { Collection } from '../../store/collection.js';
-import {
-  ALWAYS,
-  FOREVER,
-  type KeyRequest,
-  type Lifetime,
-  type PinnedValue,
-  type SeenKey,
-} from '../../store/requests.js';
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { CONSUMERS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { finished, type Paced } from '../../base/paced.js';
+import type { Collection } from '../../store/collection.js';
+import { anyIn } from '../../store/hashes/hash-answers.js';
+import { ALWAYS, FOREVER, type Lifetime, type PinnedValue, type SeenKey } from '../../store/requests.js';
 import { putCollection } from '../collections/put-collection.js';
-import { arg, CommandError, endOf, integer, lifetimeAfter, syntaxError, word, type Command } from '../exec/command.js';
 import {
   decodeInPieces,
   DumpError,
@@ -23,22 +15,36 @@ import {
   encodeCollectionDump,
   type DumpedValue,
 } from '../dump/dump-format.js';
-import { ask, type Plan } from '../exec/plan.js';
-import { executePlan, toCommand, type CommandRow } from '../exec/planned-command.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  endOf,
+  integer,
+  lifetimeAfter,
+  syntaxError,
+  toCommand,
+  word,
+} from '../exec/command.js';
+import type { CommandContext, Handler } from '../exec/handler.js';
+import { Pace } from '../exec/pacing.js';
+import { runHandler } from '../exec/run-command.js';
 import { joined } from '../resp/large-replies.js';
-import type { RedisClient } from '../server/redis-client.js';
-import { finished, Pace } from '../exec/pacing.js';
 import { OK, type Pieces, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 /** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;
 
-const dump = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'get', key: arg(args, 0), hash: { type: 'any' } }, ({ value: answer }) => {
-    if (answer === null) return null;
-    const { of, value } = anyIn(answer);
-    return dumpOf(of, value);
-  });
+/** A dump of this size expands at most a hundredfold, so its value fits in one transaction. */
+const SMALL_DUMP_BYTES = 4 * 1024;
+
+const dump: Handler = ({ keyspace }, args) => {
+  const answer = keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'any' } }).value;
+  if (answer === null) return null;
+  const { of, value } = anyIn(answer);
+  return dumpOf(of, value);
+};
 
 function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
   const whole = (): Buffer => (of === undefined ? encodeDump(value) : encodeCollectionDump(of, value));
@@ -52,7 +58,7 @@ function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
  */
 function dumpInPlace(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const key = arg(args, 0);
-  return client.requests.change(key, async (askNow) => {
+  return client.requests.change(key, 'read', async (askNow) => {
     try {
       const answer = await askNow({ type: 'get', key, pin: true });
       if (answer.type === 'pinned') return pinnedDump(answer.value);
@@ -84,7 +90,7 @@ function pinnedDump(value: PinnedValue): Reply {
   return { type: 'large', whole: () => finished(inPieces()), inPieces };
 }
 
-function* valueIn(payload: Buffer, indexesGroups = false): Generator<undefined, DumpedValue, undefined> {
+function* valueIn(payload: Buffer, indexesGroups: boolean): Generator<undefined, DumpedValue, undefined> {
   try {
     return yield* decodeInPieces(payload, LIMITS.maxValueBytes, indexesGroups);
   } catch (error) {
@@ -92,19 +98,41 @@ function* valueIn(payload: Buffer, indexesGroups = false): Generator<undefined, 
   }
 }
 
-const restore = (args: readonly Buffer[]): Plan => restoring(targetOf(args), finished(valueIn(arg(args, 2))));
+function* restore({ keyspace, indexesGroups, notify }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const { key, lifetime, replaces } = targetOf(args);
+  if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
+  const dumped = yield* valueIn(arg(args, 2), indexesGroups);
+  const { deleted } = keyspace.ask({ type: 'delete', key, condition: ALWAYS });
+  if (dumped.of === undefined)
+    keyspace.ask({ type: 'set', key, value: dumped.value, lifetime, condition: ALWAYS, returnOld: false });
+  else {
+    keyspace.ask({ type: 'change-hash', key, change: { type: 'set', fields: dumped.fields, of: dumped.of } });
+    if (lifetime.type !== 'forever') keyspace.ask({ type: 'expire', key, lifetime });
+  }
+  // An expiry time in the past only deletes what was there.
+  const { found } = keyspace.ask({ type: 'inspect', key });
+  // As in Redis, a replaced key counts as new.
+  if (found && deleted) notify('n', 'new', key);
+  if (found) notify('g', 'restore', key);
+  else if (deleted) notify('g', 'del', key);
+  return OK;
+}
 
 /**
- * Runs RESTORE as a standalone command. A large payload is decoded in pieces, and the connection's other requests for
+ * Runs a lone RESTORE of any size. The payload is decoded here in pieces, and the connection's other requests for
  * the key wait meanwhile.
  */
 function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const target = targetOf(args);
-  return client.requests.change(arg(args, 0), async (askNow) => {
-    const indexesGroups = client.node.service.hasVersion(CONSUMERS_CLUSTER_VERSION);
+  return client.requests.change(arg(args, 0), 'data', async (askNow) => {
+    const indexesGroups = client.node.service.features.consumerIndexes;
     const dumped = await new Pace().through(valueIn(arg(args, 2), indexesGroups));
-    if (dumped.of === undefined) return executePlan({ execute: askNow }, restoring(target, dumped));
-    const { key, lifetime } = target;
+    const { key, lifetime, replaces } = target;
+    if (dumped.of === undefined) {
+      const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);
+      const answer = await askNow({ type: 'set', key, value: dumped.value, lifetime, condition, returnOld: false });
+      return answer.type === 'set' && answer.applied ? OK : keyExists();
+    }
     return (await putCollection(askNow, key, { ...dumped, lifetime }, unchangedFor(target))) === undefined
       ? keyExists()
       : OK;
@@ -143,48 +171,34 @@ function targetOf(args: readonly Buffer[]): Target {
 const unchangedFor = ({ key, replaces }: Target): readonly SeenKey[] =>
   replaces ? [] : [{ key, version: 0, expiresAtMs: null }];
 
-function restoring(target: Target, dumped: DumpedValue): Plan {
-  const { key, lifetime, replaces } = target;
-  if (dumped.of === undefined) {
-    const condition = replaces ? ALWAYS : ({ type: 'absent' } as const);
-    return ask({ type: 'set', key, value: dumped.value, lifetime, condition, returnOld: false }, ({ applied }) =>
-      applied ? OK : keyExists(),
-    );
-  }
-  const { of, fields } = dumped;
-  const requests: readonly KeyRequest[] = [
-    { type: 'delete', key, condition: ALWAYS },
-    { type: 'change-hash', key, change: { type: 'set', fields, of } },
-    ...(lifetime.type === 'forever' ? [] : [{ type: 'expire', key, lifetime } as const]),
-  ];
-  return { requests, toReply: () => OK, atOnce: { unchanged: unchangedFor(target), otherwise: keyExists } };
-}
-
 function keyExists(): never {
   throw new CommandError('BUSYKEY Target key name already exists.');
 }
 
-const ROWS: readonly CommandRow[] = [
-  {
-    name: 'dump',
-    arity: 2,
-    flags: ['readonly'],
-    since: '2.6.0',
-    usage: 'key',
-    summary: 'Serializes a value in the RDB format, for RESTORE',
-    plan: dump,
-    run: dumpInPlace,
-  },
-  {
-    name: 'restore',
-    arity: -4,
-    flags: ['write', 'denyoom'],
-    since: '2.6.0',
-    usage: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
-    summary: 'Creates a key from the output of DUMP, from this or another server',
-    plan: restore,
-    run: restoreInPieces,
-  },
-];
+const DUMP = toCommand('generic', {
+  name: 'dump',
+  arity: 2,
+  flags: ['readonly'],
+  since: '2.6.0',
+  usage: 'key',
+  summary: 'Serializes a value in the RDB format, for RESTORE',
+  isDirect: true,
+  handler: dump,
+  run: dumpInPlace,
+});
 
-export const DUMP_COMMANDS: readonly Command[] = ROWS.map((row) => toCommand('generic', row));
+const RESTORE: Command = toCommand('generic', {
+  name: 'restore',
+  arity: -4,
+  flags: ['write', 'denyoom'],
+  since: '2.6.0',
+  usage: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
+  summary: 'Creates a key from the output of DUMP, from this or another server',
+  handler: restore,
+  run: (client, args) =>
+    client.node.service.features.collections && arg(args, 2).length <= SMALL_DUMP_BYTES
+      ? runHandler(client, RESTORE, args)
+      : restoreInPieces(client, args),
+});
+
+export const DUMP_COMMANDS: readonly Command[] = [DUMP, RESTORE];

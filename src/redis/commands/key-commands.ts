@@ -1,14 +1,18 @@
 /** Implements the commands for keys of any type and for the whole keyspace. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { literalPrefix, matchesGlob } from '../../base/glob.js';
 import { LIMITS } from '../../base/limits.js';
 import { partitionNumber, slotOf } from '../../cluster/slots.js';
-import { ALL_DATABASES, FIRST_TOGETHER, markOf } from '../../store/databases.js';
 import { COLLECTIONS } from '../../store/collection.js';
+import { ALL_DATABASES, FIRST_TOGETHER, markOf } from '../../store/databases.js';
 import { ALWAYS, FOREVER, type Lifetime, type LifetimeCondition } from '../../store/requests.js';
 import {
   ALL_KEYS,
   arg,
+  type Command,
   CommandError,
+  type CommandFlag,
+  type CommandRow,
   endOf,
   int64,
   integer,
@@ -16,33 +20,29 @@ import {
   MAX_INT64,
   NO_KEYS,
   syntaxError,
+  toCommand,
   word,
-  type Command,
-  type CommandFlag,
 } from '../exec/command.js';
-import { literalPrefix, matchesGlob } from '../../base/glob.js';
+import type { Handler } from '../exec/handler.js';
 import { StringList } from '../resp/large-replies.js';
-import { ask, askEach, type Plan } from '../exec/plan.js';
-import { toCommand, type CommandRow } from '../exec/planned-command.js';
-import type { RedisClient } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
 const DEFAULT_COUNT = 10;
 const EVERYTHING = Buffer.from('*');
 
-const remove = (keys: readonly Buffer[]): Plan =>
-  askEach(
-    keys.map((key) => ({ type: 'delete', key, condition: ALWAYS })),
-    (answers) => answers.filter(({ deleted }) => deleted).length,
-  );
+const remove: Handler = ({ keyspace }, keys) =>
+  keys.filter((key) => keyspace.ask({ type: 'delete', key, condition: ALWAYS }).deleted).length;
 
-const countExisting = (keys: readonly Buffer[]): Plan =>
-  askEach(
-    keys.map((key) => ({ type: 'inspect', key })),
-    (answers) => answers.filter(({ found }) => found).length,
-  );
+const countExisting: Handler = ({ keyspace }, keys) =>
+  keys.filter((key) => keyspace.ask({ type: 'inspect', key }).found).length;
+
+const typeOf: Handler = ({ keyspace }, args) => {
+  const { found, fieldCount, of = 'hash' } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
+  return { type: 'status', text: !found ? 'none' : fieldCount === undefined ? 'string' : of };
+};
 
 const CONDITIONS: ReadonlyMap<string, LifetimeCondition> = new Map([
   ['nx', 'none'],
@@ -70,26 +70,25 @@ function lifetimeConditions(options: readonly Buffer[]): readonly LifetimeCondit
  * @param unitMs The unit of the time argument, in ms.
  * @param isAbsolute Whether the time counts from the Unix epoch.
  */
-function expiry(command: string, unitMs: bigint, isAbsolute: boolean) {
-  return (args: readonly Buffer[]): Plan => {
+function expiry(command: string, unitMs: bigint, isAbsolute: boolean): Handler {
+  return ({ keyspace }, args) => {
     const conditions = lifetimeConditions(args.slice(2));
     const ms = int64(arg(args, 1)) * unitMs;
     const most = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
     if (ms > most || ms < -MAX_INT64 - 1n) throw new CommandError(`ERR invalid expire time in '${command}' command`);
     const lifetime: Lifetime =
       isAbsolute || ms <= 0n ? { type: 'until', atMs: endOf(isAbsolute ? ms : 0n) } : lifetimeAfter(ms);
-    const request = { type: 'expire', key: arg(args, 0), lifetime, conditions } as const;
-    return ask(request, ({ applied }) => (applied ? 1 : 0));
+    return Number(keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime, conditions }).applied);
   };
 }
 
 /** Builds a TTL query, which returns -2 if the key does not exist and -1 if it does not expire. */
-function lifetime(toReply: (times: { ttlMs: number; expiresAtMs: number }) => number) {
-  return (args: readonly Buffer[]): Plan =>
-    ask({ type: 'inspect', key: arg(args, 0) }, ({ found, ttlMs, expiresAtMs }) => {
-      if (!found) return -2;
-      return ttlMs === null || expiresAtMs === null ? -1 : toReply({ ttlMs, expiresAtMs });
-    });
+function lifetime(toReply: (times: { ttlMs: number; expiresAtMs: number }) => number): Handler {
+  return ({ keyspace }, args) => {
+    const { found, ttlMs, expiresAtMs } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
+    if (!found) return -2;
+    return ttlMs === null || expiresAtMs === null ? -1 : toReply({ ttlMs, expiresAtMs });
+  };
 }
 
 async function scan(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
@@ -171,7 +170,7 @@ function flush(databaseOf: (client: RedisClient) => number) {
     const isKnown = args.length === 0 || (args.length === 1 && ['async', 'sync'].includes(word(args, 0)));
     if (!isKnown) throw syntaxError();
     // Earlier releases know one database, and no number of it.
-    const database = client.node.service.hasDatabases ? databaseOf(client) : 0;
+    const database = client.node.service.features.databases ? databaseOf(client) : 0;
     await client.requests.execute({ type: 'flush', ...(database === 0 ? {} : { database }) });
     return OK;
   };
@@ -188,7 +187,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [key ...]',
     summary: 'Deletes keys, and returns how many existed',
-    plan: remove,
+    isDirect: true,
+    handler: remove,
   },
   {
     name: 'unlink',
@@ -198,7 +198,8 @@ const ROWS: readonly CommandRow[] = [
     since: '4.0.0',
     usage: 'key [key ...]',
     summary: 'Alias of DEL',
-    plan: remove,
+    isDirect: true,
+    handler: remove,
   },
   {
     name: 'exists',
@@ -208,7 +209,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key [key ...]',
     summary: 'Counts the keys that exist; a repeated key counts each time',
-    plan: countExisting,
+    isDirect: true,
+    handler: countExisting,
   },
   {
     name: 'touch',
@@ -218,7 +220,8 @@ const ROWS: readonly CommandRow[] = [
     since: '3.2.1',
     usage: 'key [key ...]',
     summary: 'Alias of EXISTS',
-    plan: countExisting,
+    isDirect: true,
+    handler: countExisting,
   },
   {
     name: 'type',
@@ -227,11 +230,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Returns string, hash, set, zset, list or stream, or none for a missing key',
-    plan: (args) =>
-      ask({ type: 'inspect', key: arg(args, 0) }, ({ found, fieldCount, of = 'hash' }) => ({
-        type: 'status',
-        text: !found ? 'none' : fieldCount === undefined ? 'string' : of,
-      })),
+    isDirect: true,
+    handler: typeOf,
   },
   {
     name: 'expire',
@@ -240,7 +240,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: `key seconds ${EXPIRE_USAGE}`,
     summary: 'Sets a TTL in seconds',
-    plan: expiry('expire', 1000n, false),
+    isDirect: true,
+    handler: expiry('expire', 1000n, false),
   },
   {
     name: 'pexpire',
@@ -249,7 +250,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.6.0',
     usage: `key milliseconds ${EXPIRE_USAGE}`,
     summary: 'Sets a TTL in milliseconds',
-    plan: expiry('pexpire', 1n, false),
+    isDirect: true,
+    handler: expiry('pexpire', 1n, false),
   },
   {
     name: 'expireat',
@@ -258,7 +260,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.2.0',
     usage: `key unix-time-seconds ${EXPIRE_USAGE}`,
     summary: 'Sets the expiry as a Unix time in seconds',
-    plan: expiry('expireat', 1000n, true),
+    isDirect: true,
+    handler: expiry('expireat', 1000n, true),
   },
   {
     name: 'pexpireat',
@@ -267,7 +270,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.6.0',
     usage: `key unix-time-milliseconds ${EXPIRE_USAGE}`,
     summary: 'Sets the expiry as a Unix time in milliseconds',
-    plan: expiry('pexpireat', 1n, true),
+    isDirect: true,
+    handler: expiry('pexpireat', 1n, true),
   },
   {
     name: 'persist',
@@ -276,7 +280,9 @@ const ROWS: readonly CommandRow[] = [
     since: '2.2.0',
     usage: 'key',
     summary: 'Removes the TTL of a key',
-    plan: (args) => ask({ type: 'expire', key: arg(args, 0), lifetime: FOREVER }, ({ changed }) => (changed ? 1 : 0)),
+    isDirect: true,
+    handler: ({ keyspace }, args) =>
+      Number(keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime: FOREVER }).changed),
   },
   {
     name: 'ttl',
@@ -285,7 +291,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Returns the TTL in seconds; -1 without a TTL, -2 for a missing key',
-    plan: lifetime(({ ttlMs }) => Math.floor((ttlMs + 500) / 1000)),
+    isDirect: true,
+    handler: lifetime(({ ttlMs }) => Math.floor((ttlMs + 500) / 1000)),
   },
   {
     name: 'pttl',
@@ -294,7 +301,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.6.0',
     usage: 'key',
     summary: 'Returns the TTL in milliseconds; -1 without a TTL, -2 for a missing key',
-    plan: lifetime(({ ttlMs }) => ttlMs),
+    isDirect: true,
+    handler: lifetime(({ ttlMs }) => ttlMs),
   },
   {
     name: 'expiretime',
@@ -303,7 +311,8 @@ const ROWS: readonly CommandRow[] = [
     since: '7.0.0',
     usage: 'key',
     summary: 'Returns the expiry as a Unix time in seconds; -1 without a TTL, -2 for a missing key',
-    plan: lifetime(({ expiresAtMs }) => Math.floor((expiresAtMs + 500) / 1000)),
+    isDirect: true,
+    handler: lifetime(({ expiresAtMs }) => Math.floor((expiresAtMs + 500) / 1000)),
   },
   {
     name: 'pexpiretime',
@@ -312,7 +321,8 @@ const ROWS: readonly CommandRow[] = [
     since: '7.0.0',
     usage: 'key',
     summary: 'Returns the expiry as a Unix time in milliseconds; -1 without a TTL, -2 for a missing key',
-    plan: lifetime(({ expiresAtMs }) => expiresAtMs),
+    isDirect: true,
+    handler: lifetime(({ expiresAtMs }) => expiresAtMs),
   },
   {
     name: 'scan',

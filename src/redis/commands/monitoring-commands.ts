@@ -3,9 +3,8 @@ import { isIP } from 'node:net';
 import { shownName } from '../../store/databases.js';
 import { recordBytes, RECORD_VALUE } from '../../store/segments/record.js';
 import { arg, CommandError, integer, NO_KEYS, syntaxError, word, type Command } from '../exec/command.js';
-import { ask } from '../exec/plan.js';
-import type { RedisClient } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 const USUAL_COUNT = 10;
 /** The unsupported subcommands of MEMORY, and the dcache tools to use instead. */
@@ -60,7 +59,8 @@ export const MONITORING_COMMANDS: readonly Command[] = [
     since: '4.0.0',
     usage: 'USAGE key [SAMPLES count]',
     summary: 'Returns the bytes that a key and its value use on one node, uncompressed and without parity or index',
-    plan: (args) => {
+    isDirect: true,
+    handler: ({ keyspace }, args) => {
       const subcommand = word(args, 0);
       if (ELSEWHERE.includes(subcommand)) {
         throw new CommandError(`ERR MEMORY ${subcommand.toUpperCase()} is not supported: ${MEMORY_TOOLS}`);
@@ -70,9 +70,8 @@ export const MONITORING_COMMANDS: readonly Command[] = [
       if (!isUsage) throw syntaxError();
       if (args.length === 4) integer(arg(args, 3));
       const key = arg(args, 1);
-      return ask({ type: 'inspect', key }, ({ found, valueBytes, ttlMs }) =>
-        found ? recordBytes(RECORD_VALUE, key.length, valueBytes, ttlMs !== null) : null,
-      );
+      const { found, valueBytes, ttlMs } = keyspace.ask({ type: 'inspect', key });
+      return found ? recordBytes(RECORD_VALUE, key.length, valueBytes, ttlMs !== null) : null;
     },
   },
 ];

@@ -1,15 +1,15 @@
 /** Implements OBJECT, which reports the encoding that Redis would use for a value, for tools that inspect it. */
+import type { Paced } from '../../base/paced.js';
 import type { Collection } from '../../store/collection.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
+import { SortedSet } from '../../types/sorted-set.js';
 import { readAll } from '../collections/set-commands.js';
-import { SortedSet } from '../collections/sorted-set.js';
-import { scatterGather } from '../collections/scatter-gather.js';
-import { arg, type Command, CommandError, MAX_INT64, word } from '../exec/command.js';
+import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../exec/command.js';
 import { helpOf } from '../exec/command-rows.js';
-import { asked, type CommandHandler } from '../exec/plan.js';
-import { toCommand } from '../exec/planned-command.js';
-import type { RedisClient } from '../server/redis-client.js';
+import type { CommandContext } from '../exec/handler.js';
+import { scatterGather } from '../exec/scatter-gather.js';
 import type { Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 /** The thresholds of Redis 7.0's default configuration. */
 const MOST_EMBEDDED_BYTES = 44;
@@ -23,7 +23,7 @@ const LISTED_FIELD_BYTES = 2 * MOST_LISTED_BYTES + 2;
 const NO_FREQUENCY =
   'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.';
 
-function* look(args: readonly Buffer[]): CommandHandler {
+function* look(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const subcommand = word(args, 0);
   if (subcommand === 'help' && args.length === 1) return helpOf(OBJECT_COMMAND);
   if (!['encoding', 'freq', 'idletime', 'refcount'].includes(subcommand)) {
@@ -31,12 +31,12 @@ function* look(args: readonly Buffer[]): CommandHandler {
   }
   if (args.length !== 2) throw new CommandError(`ERR wrong number of arguments for 'object|${subcommand}' command`);
   const key = arg(args, 1);
-  const { found, valueBytes, fieldCount, of = 'hash' } = yield* asked({ type: 'inspect', key });
+  const { found, valueBytes, fieldCount, of = 'hash' } = context.keyspace.ask({ type: 'inspect', key });
   if (!found) return null;
   switch (subcommand) {
     case 'encoding':
-      if (fieldCount === undefined) return yield* encodingOf(key, valueBytes);
-      return yield* collectionEncodingOf(key, of, valueBytes, fieldCount);
+      if (fieldCount === undefined) return encodingOf(context, key, valueBytes);
+      return yield* collectionEncodingOf(context, key, of, valueBytes, fieldCount);
     case 'freq':
       throw new CommandError(NO_FREQUENCY);
     case 'refcount':
@@ -46,9 +46,9 @@ function* look(args: readonly Buffer[]): CommandHandler {
   }
 }
 
-function* encodingOf(key: Uint8Array, valueBytes: number): CommandHandler {
+function encodingOf(context: CommandContext, key: Uint8Array, valueBytes: number): Reply {
   if (valueBytes > MOST_EMBEDDED_BYTES) return 'raw';
-  const { value } = yield* asked({ type: 'get', key });
+  const { value } = context.keyspace.ask({ type: 'get', key });
   return value === null ? null : isInteger(Buffer.from(value).toString('latin1')) ? 'int' : 'embstr';
 }
 
@@ -59,21 +59,22 @@ function isInteger(text: string): boolean {
 }
 
 function* collectionEncodingOf(
+  context: CommandContext,
   key: Uint8Array,
   of: Collection,
   valueBytes: number,
   fieldCount: number,
-): CommandHandler {
+): Paced<Reply> {
   switch (of) {
     case 'hash':
-      return yield* hashEncodingOf(key, valueBytes, fieldCount);
+      return hashEncodingOf(context, key, valueBytes, fieldCount);
     case 'set': {
-      const members = fieldCount > MOST_INTEGERS ? [] : yield* readAll(key);
+      const members = fieldCount > MOST_INTEGERS ? [] : yield* readAll(context.keyspace, key);
       const areIntegers = members.every((member) => isInteger(Buffer.from(member).toString('latin1')));
       return members.length > 0 && areIntegers ? 'intset' : 'hashtable';
     }
     case 'zset': {
-      const set = yield* SortedSet.open(key);
+      const set = SortedSet.open(context.keyspace, key);
       if (set.count > MOST_LISTED_MEMBERS) return 'skiplist';
       const members = yield* set.slice(0, set.count);
       return members.some(({ member }) => member.length > MOST_LISTED_BYTES) ? 'skiplist' : 'listpack';
@@ -83,9 +84,9 @@ function* collectionEncodingOf(
   }
 }
 
-function* hashEncodingOf(key: Uint8Array, valueBytes: number, fieldCount: number): CommandHandler {
+function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: number, fieldCount: number): Reply {
   if (fieldCount > MOST_LISTED_FIELDS || valueBytes > fieldCount * LISTED_FIELD_BYTES) return 'hashtable';
-  const { value } = yield* asked({ type: 'get', key, hash: { type: 'all' } });
+  const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all' } });
   if (value === null) return null;
   const cursor = new FieldCursor(value);
   while (cursor.next()) {
@@ -95,7 +96,7 @@ function* hashEncodingOf(key: Uint8Array, valueBytes: number, fieldCount: number
 }
 
 function run({ requests, protocol }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  return requests.change(args[1] ?? arg(args, 0), (ask) => scatterGather(ask, look(args), protocol));
+  return requests.change(args[1] ?? arg(args, 0), 'read', (ask) => scatterGather(ask, look, args, protocol));
 }
 
 export const OBJECT_COMMAND: Command = toCommand('generic', {

@@ -7,24 +7,32 @@
  */
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { NOT_YET } from '../../compat/old-request-emulation.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
-import { NOT_YET } from '../../service/old-request-emulation.js';
 import { readInPages } from '../../service/whole-collections.js';
-import { databaseOf, keyIn, nameOf } from '../../store/databases.js';
 import type { Collection } from '../../store/collection.js';
+import { databaseOf, keyIn, nameOf } from '../../store/databases.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, type Condition, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
 import { putCollection } from '../collections/put-collection.js';
-import { arg, type Command, CommandError, ONE_KEY, syntaxError, word } from '../exec/command.js';
 import { executeAtomically } from '../exec/atomic-commands.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandRow,
+  ONE_KEY,
+  syntaxError,
+  toCommand,
+  word,
+} from '../exec/command.js';
 import { databaseNumber, requireDatabase } from '../exec/database-number.js';
-import { joined } from '../resp/large-replies.js';
+import type { CommandContext } from '../exec/handler.js';
 import { Pace } from '../exec/pacing.js';
-import { asked, type CommandHandler } from '../exec/plan.js';
-import { type CommandRow, toCommand } from '../exec/planned-command.js';
-import type { RedisClient } from '../server/redis-client.js';
+import { joined } from '../resp/large-replies.js';
 import { OK, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 interface Transfer {
   /** The source and target keys, in the form that the store uses. */
@@ -34,6 +42,8 @@ interface Transfer {
   readonly moves: boolean;
   /** Whether an existing target is overwritten. */
   readonly replaces: boolean;
+  /** The first part of the event names. */
+  readonly events: 'rename' | 'move' | 'copy';
   /**
    * Builds the reply for each outcome: success, an existing target that is kept, or a missing source. May throw a
    * CommandError.
@@ -49,6 +59,7 @@ function rename(replaces: boolean) {
     to: arg(args, 1),
     moves: true,
     replaces,
+    events: 'rename',
     toReply(outcome) {
       if (outcome === 'missing') throw new CommandError('ERR no such key');
       return replaces ? OK : outcome === 'done' ? 1 : 0;
@@ -67,7 +78,7 @@ function move(args: readonly Buffer[]): Transfer {
   const from = arg(args, 0);
   const to = moved(from, databaseNumber(arg(args, 1)));
   if (from.equals(to)) throw new CommandError(SAME);
-  return { from, to, moves: true, replaces: false, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
+  return { from, to, moves: true, replaces: false, events: 'move', toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
 function copy(args: readonly Buffer[]): Transfer {
@@ -83,23 +94,28 @@ function copy(args: readonly Buffer[]): Transfer {
   const from = arg(args, 0);
   const to = database === undefined ? arg(args, 1) : moved(arg(args, 1), database);
   if (from.equals(to)) throw new CommandError(SAME);
-  return { from, to, moves: false, replaces, toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
+  return { from, to, moves: false, replaces, events: 'copy', toReply: (outcome) => (outcome === 'done' ? 1 : 0) };
 }
 
 /** Performs the transfer on the node that owns both keys. */
-function* go({ from, to, moves, replaces, toReply }: Transfer): CommandHandler {
-  const source = yield* asked({ type: 'inspect', key: from });
+function transferKey(context: CommandContext, { from, to, moves, replaces, events, toReply }: Transfer): Reply {
+  const source = context.keyspace.ask({ type: 'inspect', key: from });
   if (!source.found) return toReply('missing');
   if (from.equals(to)) return toReply(replaces ? 'done' : 'occupied');
-  if (!replaces && (yield* asked({ type: 'inspect', key: to })).found) return toReply('occupied');
+  const isOccupied = context.keyspace.ask({ type: 'inspect', key: to }).found;
+  if (isOccupied && !replaces) return toReply('occupied');
   if (moves && source.fieldCount !== undefined) {
-    yield { type: 'change-hash', key: to, change: { type: 'rename', from, of: source.of ?? 'hash' } };
-    return toReply('done');
+    context.keyspace.ask({ type: 'change-hash', key: to, change: { type: 'rename', from, of: source.of ?? 'hash' } });
+  } else {
+    const { value } = context.keyspace.ask({ type: 'get', key: from, hash: { type: 'any' } });
+    if (value === null) return toReply('missing');
+    for (const request of writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs))) context.keyspace.ask(request);
+    if (moves) context.keyspace.ask({ type: 'delete', key: from, condition: ALWAYS });
   }
-  const { value } = yield* asked({ type: 'get', key: from, hash: { type: 'any' } });
-  if (value === null) return toReply('missing');
-  for (const request of writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs))) yield request;
-  if (moves) yield { type: 'delete', key: from, condition: ALWAYS };
+  // Redis deletes the target first, so it counts as new.
+  if (isOccupied) context.notify('n', 'new', to);
+  if (moves) context.notify('g', `${events}_from`, from);
+  context.notify('g', `${events}_to`, to);
   return toReply('done');
 }
 
@@ -129,7 +145,7 @@ function lifetimeUntil(expiresAtMs: number | null): Lifetime {
 function run(client: RedisClient, command: string, args: readonly Buffer[], transfer: Transfer): Promise<Reply> {
   const { service } = client.node;
   const { from, to } = transfer;
-  if (!service.hasTransactions) throw new CommandError(`ERR ${NOT_YET}`);
+  if (!service.features.transactions) throw new CommandError(`ERR ${NOT_YET}`);
   if (databaseOf(to) !== databaseOf(from)) {
     const refusal = command === 'move' ? 'MOVE is not allowed' : 'Copying to another database is not allowed';
     requireDatabase(client.node, databaseOf(to), refusal);
@@ -147,7 +163,10 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
 }
 
 /** Performs the transfer non-atomically, one key after the other. */
-export async function inSteps(ask: Ask, { from, to, moves, replaces }: Omit<Transfer, 'toReply'>): Promise<Outcome> {
+export async function inSteps(
+  ask: Ask,
+  { from, to, moves, replaces }: Omit<Transfer, 'events' | 'toReply'>,
+): Promise<Outcome> {
   /** The copy, if the source has changed since it was made. */
   let outdated: SeenKey | undefined;
   for (let tries = 0; tries < MOST_TRIES; tries++) {
@@ -226,7 +245,7 @@ function missing(key: Uint8Array): SeenKey {
   return { key, version: 0, expiresAtMs: null };
 }
 
-type Row = Omit<CommandRow, 'run' | 'plan' | 'handler'> & {
+type Row = Omit<CommandRow, 'run' | 'handler'> & {
   readonly transfer: (args: readonly Buffer[]) => Transfer;
 };
 
@@ -286,7 +305,7 @@ export const RENAME_COMMANDS: readonly Command[] = ROWS.map(({ transfer, ...row 
     keys: [1, 2, 1],
     ...row,
     run: (client, args) => run(client, row.name, args, transfer(args)),
-    handler: (args) => go(transfer(args)),
+    handler: (context, args) => transferKey(context, transfer(args)),
     keysOf: (args) => keysOf(transfer, args),
   }),
 );

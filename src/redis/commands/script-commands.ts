@@ -3,26 +3,26 @@
  * It runs atomically on the node that owns its keys (scripts/script-runner.ts).
  */
 import { createHash } from 'node:crypto';
+import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { UNSTORABLE_KEYS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { mayUseChannel } from '../../links/pubsub/rights.js';
 import type { Ask } from '../../service/ask.js';
 import { nameOf } from '../../store/databases.js';
 import { isStorableKey, type Script } from '../../store/requests.js';
 import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
-import { mayUseChannel } from '../../links/pubsub/rights.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from '../exec/command.js';
+import { runBatched } from '../exec/command-batch.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { forEachKey } from '../exec/multi-key.js';
-import { failureReply } from '../resp/error-replies.js';
 import { askWithRetries, possibleRetries } from '../exec/program-retries.js';
-import { runBatched } from '../exec/script-batcher.js';
-import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
-import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
-import { errorReply, OK, type Reply } from '../resp/replies.js';
+import { failureReply } from '../resp/error-replies.js';
+import { errorReply, isWritten, OK, type Reply } from '../resp/replies.js';
 import { makeLists, wantedLists } from '../scripts/key-lists.js';
 import { encodeProgram, type KeyList, listedScript, type ScriptScope } from '../scripts/program.js';
 import { messagesIn } from '../scripts/published.js';
+import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
+import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'stale', 'movablekeys'];
 const READS: readonly CommandFlag[] = ['readonly', ...FLAGS];
@@ -90,7 +90,7 @@ interface Call {
 
 function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
   const keys = keysBehind(args);
-  const splitsKeys = !keys.every(isStorableKey) && client.node.service.hasVersion(UNSTORABLE_KEYS_CLUSTER_VERSION);
+  const splitsKeys = !keys.every(isStorableKey) && client.node.service.features.unstorableKeys;
   return {
     client,
     database: client.database,
@@ -109,19 +109,23 @@ async function run(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
   if (ask === undefined && factsOf(text).mayPublish)
     return call.client.requests.alone((askNow) => run(call, text, askNow));
   try {
-    const { reply, messages } = messagesIn(await execute(call, text, ask));
-    const { client } = call;
-    const sent: Promise<number>[] = [];
-    for (const { isSharded, channel, data } of messages) {
-      if (!mayUseChannel(client.authContext, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
-      sent.push(client.node.pubSub.publish(isSharded, channel, data));
-    }
-    // As after a PUBLISH: what is answered has left, also if this node dies next.
-    if (sent.length > 0) await Promise.all(sent);
-    return { type: 'written', bytes: reply };
+    return await publishAndReply(call.client, await execute(call, text, ask));
   } catch (error) {
     return failureReply(error, !call.readsOnly);
   }
+}
+
+/** Sends on the messages that a script has published, and returns its reply. */
+export async function publishAndReply(client: RedisClient, encodedReply: Uint8Array): Promise<Reply> {
+  const { reply, messages } = messagesIn(encodedReply);
+  const sent: Promise<number>[] = [];
+  for (const { isSharded, channel, data } of messages) {
+    if (!mayUseChannel(client.authContext, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
+    sent.push(client.node.pubSub.publish(isSharded, channel, data));
+  }
+  // As after PUBLISH, the messages have left before the reply does.
+  if (sent.length > 0) await Promise.all(sent);
+  return { type: 'written', bytes: reply };
 }
 
 function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptScope {
@@ -134,19 +138,24 @@ function scopeOf({ client, database, keys, listed, unstorable }: Call): ScriptSc
 export interface ListedCall {
   /** The script's entry in the list of commands. */
   readonly words: readonly Uint8Array[];
-  readonly keys: readonly Buffer[];
+  /** The declared keys or, without any, the first key that the script uses. */
+  readonly keys: readonly Uint8Array[];
   readonly readsOnly: boolean;
 }
 
 function listedCall(call: Call, text: Buffer): ListedCall {
   const { client, keys, args, readsOnly } = call;
-  const program = encodeProgram({ text, args, protocol: client.protocol, scope: scopeOf(call) });
-  return { words: listedScript({ program, readsOnly }, keys), keys, readsOnly };
+  const { mayPublish } = factsOf(text);
+  const script = {
+    program: encodeProgram({ text, args, protocol: client.protocol, mayPublish, scope: scopeOf(call) }),
+    readsOnly,
+  };
+  const first = keys.length === 0 ? runWithoutKeys(client.node.scripts.engine, script) : undefined;
+  return { words: listedScript(script, keys), keys: first instanceof Uint8Array ? [first] : keys, readsOnly };
 }
 
 /**
- * Converts a queued EVAL or one of its variants into part of an atomic transaction. Returns undefined if the script may
- * publish.
+ * Converts a queued EVAL or one of its variants into part of an atomic transaction.
  * @param database The database that was selected when the command was queued.
  * @throws CommandError if the arguments are invalid or the script is unknown.
  */
@@ -154,13 +163,13 @@ export async function listedEval(
   client: RedisClient,
   { command, args }: QueuedCommand,
   database: number,
-): Promise<ListedCall | undefined> {
+): Promise<ListedCall> {
   const call = { ...callOf(client, args, command.name.endsWith('_ro')), database };
   const { texts } = client.node.scripts;
   const digest = command.name.startsWith('evalsha') ? digestOf(arg(args, 0)) : texts.add(arg(args, 0));
   const text = texts.find(digest) ?? (await findElsewhere(client, digest));
   if (text === undefined) throw new CommandError(NO_SCRIPT);
-  return factsOf(text).mayPublish ? undefined : listedCall(call, text);
+  return listedCall(call, text);
 }
 
 const CALL_ONE_COMMAND = Buffer.from('return redis.pcall(unpack(ARGV))');
@@ -183,7 +192,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   const { protocol } = client;
   const { digest, mayPublish } = factsOf(text);
   const scriptWith = (sent: Uint8Array): Script => {
-    const program = service.hasDatabases
+    const program = service.features.scriptScopes
       ? { text: sent, args, protocol, mayPublish, scope }
       : { text: sent, args, protocol, mayPublish };
     return { program: encodeProgram(program), readsOnly };
@@ -198,16 +207,22 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   };
   if (ask !== undefined) return byItself(ask, scriptWith(text));
   const script = scriptWith(digest === '' ? text : EMPTY_BYTES);
-  return runBatched(client, {
-    program: script.program,
-    readsOnly,
-    digest,
-    words: args.length,
+  const reply = await runBatched(client, {
     keys: named,
-    usesOneKey: keys.length === 1 && (!service.hasDatabases || scripts.plain.has(text)),
-    resultOf: (encodedReply) => encodedReply,
-    byItself: (askNow) => byItself(askNow, digest === '' ? script : scriptWith(text)),
+    usesOneKey: keys.length === 1 && (!service.features.scriptScopes || scripts.plain.has(text)),
+    kind: readsOnly ? 'read' : 'data',
+    words: args.length,
+    bytes: script.program.length,
+    digest,
+    script: () => script,
+    replyOf: (bytes) => ({ type: 'written', bytes }),
+    byItself: async (askNow) => ({
+      type: 'written',
+      bytes: await byItself(askNow, digest === '' ? script : scriptWith(text)),
+    }),
   });
+  assert(isWritten(reply), 'the result of a script is encoded');
+  return reply.bytes;
 }
 
 /**

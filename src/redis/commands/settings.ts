@@ -1,11 +1,11 @@
 /** Exposes a node's settings under their Redis names, for clients that check them at startup. */
 import { LIMITS } from '../../base/limits.js';
+import { EVENT_LETTERS, settingOf } from '../../links/pubsub/notifications.js';
 import { MAX_SLOW_REQUESTS, SLOW_MS } from '../../reports/activity/slow-requests.js';
 import { DATABASES } from '../../store/databases.js';
-import { EVENT_LETTERS, settingOf } from '../../links/pubsub/notifications.js';
 import { arg, CommandError, word } from '../exec/command.js';
-import type { RedisClient, RedisNode } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
+import type { RedisClient, RedisNode } from '../server/redis-client.js';
 import { isTuning, type Refusal } from './tunings.js';
 
 const KEY_EVENTS = 'notify-keyspace-events';
@@ -86,7 +86,7 @@ async function changeKeyEvents(node: RedisNode, text: Buffer): Promise<Refusal |
   if (letters === undefined)
     return { name: KEY_EVENTS, problem: `Invalid event class character. Use '${EVENT_LETTERS}'.` };
   // A new cluster is about to get the version that knows it.
-  await node.service.untilDatabases();
+  await node.service.untilFeature('keyspaceEvents');
   await node.pubSub.notifyOf(letters);
   return undefined;
 }

@@ -1,32 +1,36 @@
 /** Implements the string commands. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { asDcacheError } from '../../base/errors.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { isForNoNumber } from '../../store/commands/increment.js';
+import type { Keyspace, RequestOfType } from '../../store/keyspace.js';
 import { parseDecimal } from '../../store/number-values.js';
 import { ALWAYS, checkKey, FOREVER, type Condition, type KeyRequest, type Lifetime } from '../../store/requests.js';
 import {
   ALL_KEYS,
   arg,
+  type Command,
   CommandError,
+  type CommandFlag,
+  type CommandRow,
   crossSlot,
   endOf,
+  type FastPath,
   int64,
   integer,
   lifetimeAfter,
   MAX_INT64,
   syntaxError,
+  toCommand,
+  unlessWrongType,
   word,
   wrongType,
-  type Command,
-  type CommandFlag,
 } from '../exec/command.js';
+import type { CommandContext, Handler } from '../exec/handler.js';
 import { forEachKey } from '../exec/multi-key.js';
-import { ask, asked, askEach, type CommandHandler, type Plan } from '../exec/plan.js';
-import { toCommand, type CommandRow } from '../exec/planned-command.js';
-import type { RedisClient } from '../server/redis-client.js';
 import { OK, releaseRedisReply, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
@@ -46,8 +50,10 @@ function lifetimeOf(option: string, value: Buffer, command: string): Lifetime {
   return isAbsolute ? { type: 'until', atMs: endOf(ms) } : lifetimeAfter(ms);
 }
 
-/** Plans a GET. A large value is pinned and sent without copying. */
-const planGet = (args: readonly Buffer[]): Plan => ask({ type: 'get', key: arg(args, 0), pin: true }, valueOf);
+/** A large value is pinned and sent without copying. */
+const getRequest = (args: readonly Buffer[]): RequestOfType<'get'> => ({ type: 'get', key: arg(args, 0), pin: true });
+
+const get: Handler = ({ keyspace }, args) => valueOf(keyspace.ask(getRequest(args)));
 
 function valueOf(answer: KvAnswer): null | Uint8Array | Extract<Reply, { readonly type: 'pinned' }> {
   if (answer.type === 'pinned') return { type: 'pinned', value: answer.value };
@@ -58,8 +64,16 @@ function plainSet(key: Uint8Array, value: Uint8Array): Extract<KeyRequest, { typ
   return { type: 'set', key, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
 }
 
-function setOptions(args: readonly Buffer[]): { lifetime: Lifetime; condition: Condition; returnOld: boolean } {
-  const options: ReturnType<typeof setOptions> = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+interface SetOptions {
+  lifetime: Lifetime;
+  condition: Condition;
+  returnOld: boolean;
+}
+
+const NO_OPTIONS: Readonly<SetOptions> = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+
+function setOptions(args: readonly Buffer[]): SetOptions {
+  const options: SetOptions = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
   let hasLifetime = false;
   for (let i = 2; i < args.length; i++) {
     const option = word(args, i);
@@ -76,27 +90,33 @@ function setOptions(args: readonly Buffer[]): { lifetime: Lifetime; condition: C
   return options;
 }
 
-const ok = (): Reply => OK;
-
-function planSet(args: readonly Buffer[]): Plan {
-  if (args.length === 2) return ask(plainSet(arg(args, 0), arg(args, 1)), ok);
-  const options = setOptions(args);
-  return ask({ ...plainSet(arg(args, 0), arg(args, 1)), ...options }, ({ applied, old }) => {
-    if (options.returnOld) return old;
-    return applied ? OK : null;
-  });
+function setRequest(args: readonly Buffer[]): RequestOfType<'set'> {
+  const { lifetime, condition, returnOld } = args.length === 2 ? NO_OPTIONS : setOptions(args);
+  return { type: 'set', key: arg(args, 0), value: arg(args, 1), lifetime, condition, returnOld };
 }
 
-/** Plans SETEX or PSETEX. */
-function setWith(option: string, command: string) {
-  return (args: readonly Buffer[]): Plan => {
-    const lifetime = lifetimeOf(option, arg(args, 1), command);
-    return ask({ ...plainSet(arg(args, 0), arg(args, 2)), lifetime }, ok);
+const okIfApplied = (answer: KvAnswer): Reply => (answer.type === 'set' && answer.applied ? OK : null);
+
+const set: Handler = ({ keyspace }, args) => {
+  const request = setRequest(args);
+  const answer = keyspace.ask(request);
+  return request.returnOld ? answer.old : okIfApplied(answer);
+};
+
+const FAST_SET: FastPath = {
+  requestOf(args) {
+    const request = setRequest(args);
+    return request.returnOld ? undefined : request;
+  },
+  replyTo: okIfApplied,
+};
+
+/** Builds SETEX or PSETEX. */
+function setWith(option: string, command: string): Handler {
+  return ({ keyspace }, args) => {
+    keyspace.ask({ ...plainSet(arg(args, 0), arg(args, 2)), lifetime: lifetimeOf(option, arg(args, 1), command) });
+    return OK;
   };
-}
-
-function increment(key: Buffer, delta: bigint): Plan {
-  return ask({ type: 'increment', key, delta }, ({ value }) => value, refusedFor(NO_INTEGER, TOO_FAR));
 }
 
 const NO_INTEGER = 'ERR value is not an integer or out of range';
@@ -104,52 +124,65 @@ const TOO_FAR = 'ERR increment or decrement would overflow';
 const NO_FLOAT = 'ERR value is not a valid float';
 const NOT_FINITE = 'ERR increment would produce NaN or Infinity';
 
-function refusedFor(noNumber: string, tooLarge: string): Plan['refused'] {
-  return (error) => {
-    if (error.code !== 'INVALID_ARGUMENT') return undefined;
-    return new CommandError(isForNoNumber(error.message) ? noNumber : tooLarge, { cause: error });
-  };
+function increment(keyspace: Keyspace, key: Buffer, delta: bigint): Reply {
+  try {
+    return keyspace.ask({ type: 'increment', key, delta }).value;
+  } catch (error) {
+    throw arithmeticError(error, NO_INTEGER, TOO_FAR);
+  }
 }
 
-function addDecimal(args: readonly Buffer[]): Plan {
+/** Converts the store's refusal of an increment into Redis's error. Any other error is returned unchanged. */
+export function arithmeticError(error: unknown, noNumber: string, tooLarge: string): unknown {
+  if (!(error instanceof DcacheError) || error.code !== 'INVALID_ARGUMENT') return error;
+  return new CommandError(isForNoNumber(error.message) ? noNumber : tooLarge, { cause: error });
+}
+
+const addDecimal: Handler = ({ keyspace }, args) => {
   const delta = arg(args, 1).toString('latin1');
   if (/^[+-]?inf(inity)?$/i.test(delta)) throw new CommandError(NOT_FINITE);
   if (parseDecimal(delta) === undefined) throw new CommandError(NO_FLOAT);
-  const toReply = ({ value }: { value: string }): Reply => value;
-  return ask({ type: 'add', key: arg(args, 0), delta }, toReply, refusedFor(NO_FLOAT, NOT_FINITE));
-}
+  try {
+    return keyspace.ask({ type: 'add', key: arg(args, 0), delta }).value;
+  } catch (error) {
+    throw arithmeticError(error, NO_FLOAT, NOT_FINITE);
+  }
+};
 
-function getEx(args: readonly Buffer[]): Plan {
-  if (args.length === 1) return planGet(args);
+const getEx: Handler = (context, args) => {
+  if (args.length === 1) return get(context, args);
   const option = word(args, 1);
   const isTime = TIMES.has(option);
   if (args.length !== (isTime ? 3 : 2) || !(isTime || option === 'persist')) throw syntaxError();
   const lifetime = isTime ? lifetimeOf(option, arg(args, 2), 'getex') : FOREVER;
-  return ask({ type: 'expire', key: arg(args, 0), lifetime, returnValue: true }, ({ value }) => value ?? null);
-}
+  return context.keyspace.ask({ type: 'expire', key: arg(args, 0), lifetime, returnValue: true }).value ?? null;
+};
 
-function getRange(args: readonly Buffer[]): Plan {
-  const placeAt = (index: number): number =>
+const getRange: Handler = ({ keyspace }, args) => {
+  const offsetAt = (index: number): number =>
     Math.min(Math.max(integer(arg(args, index)), -Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
-  const range = { first: placeAt(1), last: placeAt(2) };
-  return ask({ type: 'get', key: arg(args, 0), range }, ({ value }) => value ?? EMPTY_BYTES);
-}
+  const range = { first: offsetAt(1), last: offsetAt(2) };
+  return keyspace.ask({ type: 'get', key: arg(args, 0), range }).value ?? EMPTY_BYTES;
+};
 
-function setRange(args: readonly Buffer[]): Plan {
+const setRange: Handler = (context, args) => {
   const [key, offset, value] = [arg(args, 0), integer(arg(args, 1)), arg(args, 2)];
   if (offset < 0) throw new CommandError('ERR offset is out of range');
   if (offset + value.length > LIMITS.maxValueBytes) {
-    if (value.length === 0) return strlen(args);
+    if (value.length === 0) return strlen(context, args);
     throw new CommandError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
   }
-  return ask({ type: 'overwrite', key, offset, value }, ({ valueBytes }) => valueBytes);
-}
+  return context.keyspace.ask({ type: 'overwrite', key, offset, value }).valueBytes;
+};
 
-const strlen = (args: readonly Buffer[]): Plan =>
-  ask({ type: 'inspect', key: arg(args, 0) }, ({ valueBytes, fieldCount }) => {
-    if (fieldCount !== undefined) throw wrongType();
-    return valueBytes;
-  });
+const strlen: Handler = ({ keyspace }, args) => {
+  const { valueBytes, fieldCount } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
+  if (fieldCount !== undefined) throw wrongType();
+  return valueBytes;
+};
+
+const getMany: Handler = ({ keyspace }, keys) =>
+  keys.map((key) => unlessWrongType(() => keyspace.ask({ type: 'get', key }).value));
 
 /** Reads a string. Returns null if the key does not exist or holds a collection. */
 async function stringOf(client: RedisClient, key: Buffer): Promise<ReturnType<typeof valueOf>> {
@@ -162,7 +195,7 @@ async function stringOf(client: RedisClient, key: Buffer): Promise<ReturnType<ty
 }
 
 /**
- * Implements MGET. The total reply size is bounded, since a request of a few MB can name a large value a million times.
+ * Runs a lone MGET, which pins large values. The total reply size is bounded, since a request of a few MB can name a large value a million times.
  */
 function mget(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   const most = LIMITS.maxRedisValuesReplyBytes;
@@ -184,12 +217,15 @@ function setsOf(command: string, args: readonly Buffer[]): Extract<KeyRequest, {
   return Array.from({ length: args.length / 2 }, (_, i) => plainSet(arg(args, 2 * i), arg(args, 2 * i + 1)));
 }
 
-function* setAllWhereMissing(args: readonly Buffer[]): CommandHandler {
+function setAllWhereMissing(context: CommandContext, args: readonly Buffer[]): Reply {
   const sets = setsOf('msetnx', args);
   let found = 0;
-  for (const { key } of sets) if ((yield* asked({ type: 'inspect', key })).found) found++;
+  for (const { key } of sets) if (context.keyspace.ask({ type: 'inspect', key }).found) found++;
   if (found > 0) return 0;
-  for (const set of sets) yield* asked(set);
+  for (const request of sets) {
+    context.keyspace.ask(request);
+    context.notify('$', 'set', request.key);
+  }
   return 1;
 }
 
@@ -213,7 +249,9 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Returns the value of a key',
-    plan: planGet,
+    isDirect: true,
+    handler: get,
+    fastPath: { requestOf: getRequest, replyTo: valueOf },
   },
   {
     name: 'set',
@@ -223,7 +261,9 @@ const ROWS: readonly CommandRow[] = [
     usage:
       'key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
     summary: 'Sets the value of a key, and optionally its TTL',
-    plan: planSet,
+    isDirect: true,
+    handler: set,
+    fastPath: FAST_SET,
   },
   {
     name: 'setnx',
@@ -232,10 +272,9 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key value',
     summary: 'Sets a key if it does not exist',
-    plan: (args) =>
-      ask({ ...plainSet(arg(args, 0), arg(args, 1)), condition: { type: 'absent' } }, ({ applied }) =>
-        applied ? 1 : 0,
-      ),
+    isDirect: true,
+    handler: ({ keyspace }, args) =>
+      Number(keyspace.ask({ ...plainSet(arg(args, 0), arg(args, 1)), condition: { type: 'absent' } }).applied),
   },
   {
     name: 'setex',
@@ -244,7 +283,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.0.0',
     usage: 'key seconds value',
     summary: 'Sets a key with a TTL in seconds',
-    plan: setWith('ex', 'setex'),
+    isDirect: true,
+    handler: setWith('ex', 'setex'),
   },
   {
     name: 'psetex',
@@ -253,7 +293,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.6.0',
     usage: 'key milliseconds value',
     summary: 'Sets a key with a TTL in milliseconds',
-    plan: setWith('px', 'psetex'),
+    isDirect: true,
+    handler: setWith('px', 'psetex'),
   },
   {
     name: 'getset',
@@ -262,7 +303,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key value',
     summary: 'Sets a key, and returns its previous value',
-    plan: (args) => ask({ ...plainSet(arg(args, 0), arg(args, 1)), returnOld: true }, ({ old }) => old),
+    isDirect: true,
+    handler: ({ keyspace }, args) => keyspace.ask({ ...plainSet(arg(args, 0), arg(args, 1)), returnOld: true }).old,
   },
   {
     name: 'getdel',
@@ -271,8 +313,9 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: 'key',
     summary: 'Deletes a key, and returns its value',
-    plan: (args) =>
-      ask({ type: 'delete', key: arg(args, 0), condition: ALWAYS, returnOld: true }, ({ old }) => old ?? null),
+    isDirect: true,
+    handler: ({ keyspace }, args) =>
+      keyspace.ask({ type: 'delete', key: arg(args, 0), condition: ALWAYS, returnOld: true }).old ?? null,
   },
   {
     name: 'getex',
@@ -281,7 +324,8 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: 'key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]',
     summary: 'Returns the value of a key, and changes its TTL',
-    plan: getEx,
+    isDirect: true,
+    handler: getEx,
   },
   {
     name: 'mget',
@@ -292,13 +336,8 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key [key ...]',
     summary: 'Returns the values of several keys; not atomic across keys',
     run: mget,
-    plan: (keys) => ({
-      ...askEach<'get'>(
-        keys.map((key) => ({ type: 'get', key })),
-        (answers) => answers.map(({ value }) => value),
-      ),
-      passesHashes: true,
-    }),
+    isDirect: true,
+    handler: getMany,
   },
   {
     name: 'mset',
@@ -308,7 +347,11 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.1',
     usage: 'key value [key value ...]',
     summary: 'Sets several keys; not atomic across keys',
-    plan: (args) => askEach(setsOf('mset', args), ok),
+    isDirect: true,
+    handler: ({ keyspace }, args) => {
+      for (const request of setsOf('mset', args)) keyspace.ask(request);
+      return OK;
+    },
   },
   {
     name: 'msetnx',
@@ -328,7 +371,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Increments an integer by 1',
-    plan: (args) => increment(arg(args, 0), 1n),
+    isDirect: true,
+    handler: ({ keyspace }, args) => increment(keyspace, arg(args, 0), 1n),
   },
   {
     name: 'decr',
@@ -337,7 +381,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key',
     summary: 'Decrements an integer by 1',
-    plan: (args) => increment(arg(args, 0), -1n),
+    isDirect: true,
+    handler: ({ keyspace }, args) => increment(keyspace, arg(args, 0), -1n),
   },
   {
     name: 'incrby',
@@ -346,7 +391,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key increment',
     summary: 'Increments an integer',
-    plan: (args) => increment(arg(args, 0), int64(arg(args, 1))),
+    isDirect: true,
+    handler: ({ keyspace }, args) => increment(keyspace, arg(args, 0), int64(arg(args, 1))),
   },
   {
     name: 'decrby',
@@ -355,10 +401,11 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key decrement',
     summary: 'Decrements an integer',
-    plan: (args) => {
+    isDirect: true,
+    handler: ({ keyspace }, args) => {
       const delta = int64(arg(args, 1));
       if (delta === -(2n ** 63n)) throw new CommandError('ERR decrement would overflow');
-      return increment(arg(args, 0), -delta);
+      return increment(keyspace, arg(args, 0), -delta);
     },
   },
   {
@@ -368,7 +415,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.6.0',
     usage: 'key increment',
     summary: 'Increments a decimal number',
-    plan: addDecimal,
+    isDirect: true,
+    handler: addDecimal,
   },
   {
     name: 'append',
@@ -377,7 +425,9 @@ const ROWS: readonly CommandRow[] = [
     since: '2.0.0',
     usage: 'key value',
     summary: 'Appends bytes to a value',
-    plan: (args) => ask({ type: 'append', key: arg(args, 0), value: arg(args, 1) }, ({ valueBytes }) => valueBytes),
+    isDirect: true,
+    handler: ({ keyspace }, args) =>
+      keyspace.ask({ type: 'append', key: arg(args, 0), value: arg(args, 1) }).valueBytes,
   },
   {
     name: 'strlen',
@@ -386,7 +436,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.2.0',
     usage: 'key',
     summary: 'Returns the length of a value in bytes',
-    plan: strlen,
+    isDirect: true,
+    handler: strlen,
   },
   {
     name: 'getrange',
@@ -395,7 +446,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.4.0',
     usage: 'key start end',
     summary: 'Returns an inclusive byte range of a value',
-    plan: getRange,
+    isDirect: true,
+    handler: getRange,
   },
   {
     name: 'substr',
@@ -404,7 +456,8 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'key start end',
     summary: 'Old name of GETRANGE',
-    plan: getRange,
+    isDirect: true,
+    handler: getRange,
   },
   {
     name: 'setrange',
@@ -413,7 +466,8 @@ const ROWS: readonly CommandRow[] = [
     since: '2.2.0',
     usage: 'key offset value',
     summary: 'Overwrites part of a value',
-    plan: setRange,
+    isDirect: true,
+    handler: setRange,
   },
 ];
 

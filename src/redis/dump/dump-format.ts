@@ -7,12 +7,13 @@
  */
 import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { LIMITS } from '../../base/limits.js';
 import { LargeMap } from '../../base/large-map.js';
-import { type Field, FieldCursor } from '../../store/hashes/fields.js';
+import { LIMITS } from '../../base/limits.js';
+import { finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../store/collection.js';
+import { type Field, FieldCursor } from '../../store/hashes/fields.js';
 import { copyBytes } from '../../store/segments/record.js';
-import { type Element, elementsIn, fieldsOfNew } from '../collections/in-hand.js';
+import { type Element, elementsIn, fieldsOfNew } from '../../types/elements.js';
 import { doubleText } from '../resp/doubles.js';
 import { readStream, STREAM_TYPES, streamVersionOf, writeStream } from './dump-streams.js';
 import {
@@ -28,7 +29,6 @@ import {
   writeLength,
 } from './dump-strings.js';
 import { itemsOfIntset, itemsOfListpack, itemsOfZiplist } from './packed-lists.js';
-import { finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../exec/pacing.js';
 
 export { DumpError };
 

@@ -9,16 +9,14 @@
  *   consumer := name(string) seen-time [active-time] count raw ID*
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import type { Field } from '../../store/hashes/fields.js';
-import type { Steps } from '../collections/collection-draft.js';
-import { fieldsMadeBy, readerOf } from '../collections/in-hand.js';
-import { type Entry, Stream } from '../collections/stream.js';
-import type { Consumer } from '../collections/stream-consumers.js';
-import type { Group } from '../collections/stream-group.js';
-import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from '../collections/stream-id.js';
-import { entriesUpTo } from '../collections/stream-read.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import { MemoryFields } from '../../types/fields.js';
+import { type Entry, Stream } from '../../types/stream.js';
+import type { Consumer } from '../../types/stream-consumers.js';
+import type { Group } from '../../types/stream-group.js';
+import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from '../../types/stream-id.js';
 import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
-import { ITEMS_A_PIECE, type Paced } from '../exec/pacing.js';
 import { encodeListpack, itemsOfListpack } from './packed-lists.js';
 
 /** The stream type bytes of Redis 5, 7.0 and 7.2. */
@@ -33,11 +31,11 @@ const DELETED = 1n;
 const HAS_FIELDS_OF_NODE = 2n;
 
 /** Returns whether the stream has counters that a reader could not derive from the Redis 5 encoding, which has none. */
-function* needsCounters(stream: Stream): Steps<boolean> {
+function needsCounters(stream: Stream): boolean {
   if (stream.added !== stream.length || stream.deletedId !== 0n) return true;
   for (const name of stream.groupNames) {
-    const group = yield* stream.group(name);
-    if (group !== undefined && group.entriesRead !== (yield* entriesUpTo(stream, group.lastId))) return true;
+    const group = stream.group(name);
+    if (group !== undefined && group.entriesRead !== stream.entriesUpTo(group.lastId)) return true;
   }
   return false;
 }
@@ -47,26 +45,25 @@ function* needsCounters(stream: Stream): Steps<boolean> {
  * @param fields The fields in the encoding of fields.ts.
  */
 export function* writeStream(fields: Uint8Array): Generator<undefined, readonly Uint8Array[], undefined> {
-  const read = yield* readerOf(fields);
-  const stream = yield* read(() => Stream.open(EMPTY_BYTES));
+  const stream = new Stream(yield* MemoryFields.of(eachFieldIn(fields)));
   const nodes = Math.ceil(stream.length / ENTRIES_A_NODE);
-  const hasCounters = yield* read(() => needsCounters(stream));
+  const hasCounters = needsCounters(stream);
   const parts = [Uint8Array.of(hasCounters ? STREAM_TYPES.withCounts : STREAM_TYPES.first), lengthBytes(nodes)];
   for (let node = 1, from = 0n; node <= nodes; node++) {
-    const entries = yield* read(() => stream.range(from, MAX_ID, ENTRIES_A_NODE));
+    const entries = yield* stream.range(from, MAX_ID, ENTRIES_A_NODE);
     parts.push(...nodeOf(entries));
     from = (entries.at(-1)?.id ?? MAX_ID) + 1n;
     if (node % NODES_A_PIECE === 0) yield;
   }
   parts.push(lengthBytes(stream.length), ...nameOf(stream.lastId));
   if (hasCounters) {
-    const firstId = yield* read(() => stream.firstId());
+    const firstId = stream.firstId();
     parts.push(...nameOf(firstId), ...nameOf(stream.deletedId), longOf(BigInt(stream.added)));
   }
   parts.push(lengthBytes(stream.groupNames.length));
   for (const name of stream.groupNames) {
-    const group = yield* read(() => stream.group(name));
-    if (group !== undefined) parts.push(...stringOf(name), yield* read(() => bytesOfGroup(group, hasCounters)));
+    const group = stream.group(name);
+    if (group !== undefined) parts.push(...stringOf(name), yield* bytesOfGroup(group, hasCounters));
   }
   return parts;
 }
@@ -82,7 +79,7 @@ function nodeOf(entries: readonly Entry[]): readonly Uint8Array[] {
   return [...stringOf(idBytes(base)), ...stringOf(node)];
 }
 
-function* bytesOfGroup(group: Group, hasCounters: boolean): Steps<Uint8Array> {
+function* bytesOfGroup(group: Group, hasCounters: boolean): Paced<Uint8Array> {
   const pending = yield* group.findPending();
   const consumers = yield* group.consumers.all();
   const ownIds = new Map(consumers.map((consumer): [Consumer, Uint8Array[]] => [consumer, []]));
@@ -122,35 +119,35 @@ function timeOf(ms: number): Uint8Array {
 
 /**
  * Decodes a stream into the store's fields.
- * @param indexesGroups As in `HandlerContext`.
+ * @param indexesGroups As in `StreamWriter`.
  * @throws DumpError if the payload is invalid.
  */
-export function readStream(body: DumpReader, type: number, indexesGroups: boolean): Paced<readonly Field[]> {
-  return fieldsMadeBy(function* () {
-    const stream = yield* Stream.open(EMPTY_BYTES, { indexesGroups });
-    for (let nodes = body.length(); nodes > 0; nodes--) {
-      for (const entry of entriesIn(body.string(), inList(body.string(), itemsOfListpack))) {
-        if (entry.id <= stream.lastId) throw badFormat();
-        yield* stream.add(entry);
-        if (stream.length % ITEMS_A_PIECE === 0) yield;
-      }
+export function* readStream(body: DumpReader, type: number, indexesGroups: boolean): Paced<readonly Field[]> {
+  const fields = new MemoryFields();
+  const stream = new Stream(fields, { indexesGroups, random: Math.random });
+  for (let nodes = body.length(); nodes > 0; nodes--) {
+    for (const entry of entriesIn(body.string(), inList(body.string(), itemsOfListpack))) {
+      if (entry.id <= stream.lastId) throw badFormat();
+      stream.add(entry);
+      if (stream.length % ITEMS_A_PIECE === 0) yield;
     }
-    const [length, lastId] = [body.length(), readName(body)];
-    if (length !== stream.length || lastId < stream.lastId) throw badFormat();
-    stream.lastId = lastId;
-    if (type !== STREAM_TYPES.first) {
-      readName(body); // the entries tell it
-      stream.deletedId = readName(body);
-      stream.added = whole(body.longLength());
-    }
-    for (let groups = body.length(); groups > 0; groups--) {
-      const name = body.string();
-      if ((yield* stream.group(name)) !== undefined) throw badFormat();
-      yield* readGroup(body, type, stream, yield* stream.createGroup(name));
-    }
-    body.mustEnd();
-    yield* stream.save();
-  });
+  }
+  const [length, lastId] = [body.length(), readName(body)];
+  if (length !== stream.length || lastId < stream.lastId) throw badFormat();
+  stream.lastId = lastId;
+  if (type !== STREAM_TYPES.first) {
+    readName(body); // the entries tell it
+    stream.deletedId = readName(body);
+    stream.added = whole(body.longLength());
+  }
+  for (let groups = body.length(); groups > 0; groups--) {
+    const name = body.string();
+    if (stream.group(name) !== undefined) throw badFormat();
+    yield* readGroup(body, type, stream, stream.createGroup(name));
+  }
+  body.mustEnd();
+  stream.save();
+  return yield* fields.all();
 }
 
 function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<Entry> {
@@ -177,9 +174,9 @@ function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<E
   }
 }
 
-function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group): Steps<void> {
+function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group): Paced<void> {
   group.lastId = readName(body);
-  if (type === STREAM_TYPES.first) group.entriesRead = yield* entriesUpTo(stream, group.lastId);
+  if (type === STREAM_TYPES.first) group.entriesRead = stream.entriesUpTo(group.lastId);
   else {
     const read = body.longLength();
     group.entriesRead = read === MAX_HALF ? undefined : whole(read);
@@ -189,7 +186,7 @@ function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group
     pending.set(idIn(body.take(ID_BYTES)), { deliveredMs: readTime(body), deliveries: whole(body.longLength()) });
   }
   for (let consumers = body.length(); consumers > 0; consumers--) {
-    const consumer = yield* group.consumers.findOrCreate(body.string(), readTime(body));
+    const consumer = group.consumers.findOrCreate(body.string(), readTime(body));
     consumer.activeMs = type === STREAM_TYPES.withActivity ? readTime(body) : consumer.seenMs;
     for (let left = body.length(); left > 0; left--) {
       const id = idIn(body.take(ID_BYTES));

@@ -5,9 +5,9 @@
  *   length := 00xxxxxx | 01xxxxxx xxxxxxxx | 0x80 uint32 | 0x81 uint64                                           (big-endian)
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { finished } from '../../base/paced.js';
 import { parseDouble } from '../resp/doubles.js';
 import { BrokenList, type itemsOfListpack } from './packed-lists.js';
-import { finished } from '../exec/pacing.js';
 
 /** Reports an invalid dump. The message is sent to the client. */
 export class DumpError extends Error {}

@@ -2,7 +2,8 @@
  * Describes a Redis command independently of any client: enough to queue it in a transaction and to execute it on the
  * node that owns its keys.
  */
-import type { CommandHandler, HandlerContext, Plan } from './plan.js';
+import type { Feature } from '../../compat/features.js';
+import type { Handler } from './handler.js';
 
 export type CommandGroup =
   | 'string'
@@ -53,18 +54,20 @@ export interface CommandFacts {
   readonly group: CommandGroup;
   /** The Redis version that introduced the command. */
   readonly since: string;
+  /** The feature that all nodes must support, which names a cluster version. By default it is that of the data type. */
+  readonly needs?: Feature | undefined;
   /** The syntax of the arguments after the name. */
   readonly usage: string;
   readonly summary: string;
   /** If set, no later command on the connection starts until this one has replied. */
   readonly isBarrier?: true;
-  /** Builds the plan of a command on individual keys, which can be part of a transaction. May throw a CommandError. */
-  readonly plan?: ((args: readonly Buffer[]) => Plan) | undefined;
+  /** The function of a command on individual keys. */
+  readonly handler?: Handler;
   /**
-   * For a command on individual keys that has no plan: its handler, which runs on the node that owns the keys, in
-   * scripts and transactions.
+   * Marks a handler whose requests follow from its arguments alone. As a lone command it needs no overlay: its requests
+   * go straight to the store (direct-command.ts). Its events are those that the store derives from them.
    */
-  readonly handler?: (args: readonly Buffer[], context: HandlerContext) => CommandHandler;
+  readonly isDirect?: true;
   /**
    * Marks a consumer command, whose handler uses the delivery quota. If the whole result cannot be atomic, `upToCount`
    * returns fewer elements, and `wholeCount` takes the rest in further steps.

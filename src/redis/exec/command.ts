@@ -1,32 +1,85 @@
 /** Defines a Redis command, and the functions that parse its arguments. */
+import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Ask } from '../../service/ask.js';
 import type { Role } from '../../cluster/users/users.js';
+import type { Feature } from '../../compat/features.js';
+import type { Ask, KvAnswer } from '../../service/ask.js';
+import type { KeyRequest, Lifetime } from '../../store/requests.js';
 import { MAX_48_BITS } from '../../store/segments/record.js';
-import type { Lifetime } from '../../store/requests.js';
-import type { CommandFacts, CommandFlag, CommandGroup } from './command-facts.js';
-import type { RedisClient } from '../server/redis-client.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
+import type { RedisClient } from '../server/redis-client.js';
 import type { SlotOwners } from '../server/slot-owners.js';
+import type { CommandFacts, CommandFlag, CommandGroup } from './command-facts.js';
 
 export type { CommandFlag, CommandGroup };
 
+/** The two halves of a handler that makes one request, so that the connection can skip running it twice. */
+export interface FastPath {
+  /** Returns undefined if the arguments need the general path. May throw a CommandError. */
+  readonly requestOf: (args: readonly Buffer[]) => KeyRequest | undefined;
+  readonly replyTo: (answer: KvAnswer) => Reply;
+}
+
 export interface Command extends CommandFacts {
+  /** Set for GET and SET. */
+  readonly fastPath?: FastPath;
   /**
-   * Runs the command. It may throw or reject with a CommandError or a DcacheError. If omitted, the command runs by its
-   * plan.
+   * Runs a command that needs its connection. It may throw or reject with a CommandError or a DcacheError. If omitted,
+   * the handler runs (run-command.ts).
    * @param args The arguments without the name.
    */
   readonly run?: (client: RedisClient, args: readonly Buffer[]) => Reply | Promise<Reply>;
   /**
-   * For a command whose handler is too large for one step: reaches the same result in several, if its arguments allow
+   * For a removal of a range that is too large for one step: reaches the same result in several, if its arguments allow
    * that.
    */
   readonly inSteps?: {
     readonly suits: (args: readonly Buffer[]) => boolean;
     readonly run: (client: RedisClient, ask: Ask, args: readonly Buffer[]) => Promise<Reply>;
   };
+  /** Set for a command that may be split if it names too many elements for one step (split-command.ts). */
+  readonly elements?: RepeatedElements;
+}
+
+/** Describes the elements with which the arguments of a command on one key end. */
+export interface RepeatedElements {
+  /**
+   * Returns the index of the first element.
+   * @throws CommandError if the arguments before it are invalid, or the last element is incomplete.
+   */
+  readonly start: (args: readonly Buffer[]) => number;
+  /** The number of arguments per element. */
+  readonly width: number;
+  /** Throws a CommandError if the first argument of an element is invalid. */
+  readonly check?: (first: Buffer) => unknown;
+  /** The factor by which the write of one large element typically exceeds its size. The default is 1. */
+  readonly copies?: number;
+  /** Whether the reply is the sum of the replies to the steps, or the last of them. */
+  readonly reply: 'sum' | 'last';
+}
+
+/** The elements of a command whose arguments after the key are one element each, and that replies with a count. */
+export const COUNTED_ELEMENTS: RepeatedElements = { start: () => 1, width: 1, reply: 'sum' };
+
+/** A row of a command table. */
+export type CommandRow = Omit<Command, 'group' | 'keys'> & Partial<Pick<Command, 'keys'>>;
+
+const FEATURES_BY_GROUP: Readonly<Partial<Record<CommandGroup, Feature>>> = {
+  hash: 'hashes',
+  set: 'collections',
+  zset: 'collections',
+  list: 'collections',
+  stream: 'collections',
+};
+
+export function toCommand(group: CommandGroup, row: CommandRow): Command {
+  return { keys: ONE_KEY, needs: FEATURES_BY_GROUP[group], ...row, group };
+}
+
+/** @param words The number of arguments including the name. */
+export function hasArity({ arity }: CommandFacts, words: number): boolean {
+  return arity > 0 ? words === arity : words >= -arity;
 }
 
 /** An error with Redis's message text, raised before the command has had any effect. */
@@ -48,6 +101,16 @@ export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong k
 
 export function wrongType(): CommandError {
   return new CommandError(WRONG_TYPE);
+}
+
+/** Returns the result of a read, or null if its key holds another type. */
+export function unlessWrongType<Result>(read: () => Result): Result | null {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'WRONG_TYPE') return null;
+    throw error;
+  }
 }
 
 /**
@@ -107,8 +170,24 @@ export function int64(bytes: Buffer): bigint {
   return value;
 }
 
+const ZERO = 0x30;
+
+/** The fast path for parsing: returns a canonical non-negative integer of up to nine digits, and otherwise undefined. */
+export function smallNumberIn(bytes: Uint8Array): number | undefined {
+  if (bytes.length === 0 || bytes.length > 9 || (bytes[0] === ZERO && bytes.length > 1)) return undefined;
+  let value = 0;
+  for (let i = 0; i < bytes.length; i++) {
+    const digit = (bytes[i] ?? 0) - ZERO;
+    if (digit < 0 || digit > 9) return undefined;
+    value = 10 * value + digit;
+  }
+  return value;
+}
+
 /** Works like `int64`, but rounds values that a double cannot represent exactly. */
 export function integer(bytes: Buffer): number {
+  const small = smallNumberIn(bytes);
+  if (small !== undefined) return small;
   const text = textOf(bytes);
   if (/^(?:0|-?[1-9]\d{0,14})$/.test(text)) return Number(text);
   return Number(int64(bytes));
@@ -166,7 +245,7 @@ export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
  * new collection.
  */
 export function usesScatterGather(command: Command | undefined): boolean {
-  if (command?.handler === undefined) return false;
+  if (command?.handler === undefined || command.isDirect === true) return false;
   return !command.flags.includes('write') || command.name === 'sort' || /^[sz]\w+store$/.test(command.name);
 }
 
@@ -175,7 +254,9 @@ export function usesScatterGather(command: Command | undefined): boolean {
  * whereas each write to a set or hash would restart it.
  */
 export function isTimeSliced(command: Command | undefined): boolean {
-  return command?.handler !== undefined && ['list', 'zset', 'stream'].includes(command.group);
+  return (
+    command?.handler !== undefined && command.isDirect !== true && ['list', 'zset', 'stream'].includes(command.group)
+  );
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Parses the numbers by which clients select databases (store/databases.ts). */
 import { DATABASES } from '../../store/databases.js';
-import { CommandError, integer } from './command.js';
 import type { RedisNode } from '../server/redis-client.js';
+import { CommandError, integer } from './command.js';
 
 export const NOT_YET =
   'databases other than 0 need release 0.3.0 on all nodes: dcache cluster status lists the older nodes';
@@ -20,7 +20,7 @@ export function databaseNumber(bytes: Buffer): number {
 export function requireDatabase({ owners, service }: RedisNode, database: number, refusal: string): void {
   if (database === 0) return;
   if (owners !== undefined) throw new CommandError(`ERR ${refusal} in cluster mode`);
-  if (!service.hasDatabases) throw new CommandError(`ERR ${NOT_YET}`);
+  if (!service.features.databases) throw new CommandError(`ERR ${NOT_YET}`);
 }
 
 /**

@@ -1,12 +1,13 @@
 /** Looks up the command of a request, and checks whether its client may run it on this node now. */
 import { LIMITS } from '../../base/limits.js';
+import { missingFeatureError } from '../../compat/version-gate.js';
 import { unsupportedReason } from '../commands/unsupported-commands.js';
-import { type Command, CommandError, roleOf } from './command.js';
 import { failureText } from '../resp/error-replies.js';
-import { redirection } from '../server/redirection.js';
-import type { RedisClient } from '../server/redis-client.js';
 import type { Reply } from '../resp/replies.js';
 import type { RedisRequest } from '../resp/request-parser.js';
+import { redirection } from '../server/redirection.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { type Command, CommandError, hasArity, roleOf } from './command.js';
 
 /** The commands allowed while subscribed in RESP2, which cannot distinguish replies from messages. */
 const WHILE_LISTENING = new Set(
@@ -32,8 +33,7 @@ export function findCommand(
     const limits = `at most ${LIMITS.maxRedisRequestBytes} are allowed, and ${LIMITS.maxValueBytes} for a value`;
     return new CommandError(`ERR the request has ${excessBytes} bytes, ${limits}; nothing was changed`);
   }
-  const { arity } = command;
-  const fits = arity > 0 ? args.length === arity : args.length >= -arity;
+  const fits = hasArity(command, args.length);
   const { owners } = client.node;
   const role = roleOf(command);
   if (role !== undefined) {
@@ -75,9 +75,10 @@ const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall
 /**
  * Returns whether the command depends on the cluster version or the users, which a node that has just started does not
  * know yet. Such a node would run a script as in the first release, fail at the first key that the script builds, and
- * leave a job half done.
+ * leave a job half done. A command also waits for the feature that it needs.
  */
-export function comesTooEarly({ authContext }: RedisClient, { name }: Command): boolean {
+export function comesTooEarly({ authContext, node }: RedisClient, { name, needs }: Command): boolean {
+  if (needs !== undefined) return !node.service.features[needs];
   return authContext.mustWait && BY_CLUSTER.has(name);
 }
 
@@ -85,15 +86,24 @@ export function comesTooEarly({ authContext }: RedisClient, { name }: Command): 
  * Runs a command once the node has caught up. If the node stays behind, the connection is closed instead, because a
  * client whose SELECT is refused would continue in the wrong database.
  */
-export async function onceCaughtUp(client: RedisClient, run: () => Reply | Promise<Reply>): Promise<Reply> {
+export async function onceCaughtUp(
+  client: RedisClient,
+  { needs }: Command,
+  run: () => Reply | Promise<Reply>,
+): Promise<Reply> {
   const { service } = client.node;
+  if (needs !== undefined && !client.authContext.mustWait) {
+    await service.untilFeature(needs);
+    if (!service.features[needs]) throw missingFeatureError(needs);
+    return run();
+  }
   try {
     await service.access.untilKnown();
   } catch (error) {
     client.cutOff();
     throw error;
   }
-  await service.untilDatabases();
+  await service.untilFeature('databases');
   return run();
 }
 

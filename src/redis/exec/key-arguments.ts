@@ -2,9 +2,9 @@
  * Finds the keys among a request's arguments, and converts them to the store's form for the connection's database
  * (store/databases.ts).
  */
+import { mapPaced, type Paced } from '../../base/paced.js';
 import { markOf } from '../../store/databases.js';
 import type { CommandFacts } from './command-facts.js';
-import { mapPaced, type Paced } from './pacing.js';
 
 function keyPredicateOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[]): (place: number) => boolean {
   const ranges = findKeys === undefined ? [keys] : [keys, findKeys(args)];
@@ -17,6 +17,8 @@ function keyPredicateOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[
 
 /** Returns the keys among the arguments after a command's name. */
 export function keysAmong(command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
+  const { keys, findKeys } = command;
+  if (keys[0] === 1 && keys[1] === 1 && findKeys === undefined) return args.slice(0, 1);
   const isKey = keyPredicateOf(command, args);
   return args.filter((_, place) => isKey(place));
 }

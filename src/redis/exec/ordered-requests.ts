@@ -1,26 +1,34 @@
 /**
  * Orders the requests of one connection whose client relies on their order, as Redis clients do. Requests for the same
- * key take effect in the order in which they were made, whatever waits or is retried inside the node. Requests for
- * different keys run concurrently.
+ * key take effect in the order in which they were made, whatever waits or is retried inside the node (key-order.ts).
+ * Writes to different keys are ordered by write-order.ts, and reads of different keys run concurrently.
  */
 import { PendingRequest } from '../../actors/data/pending-request.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
-import { asDcacheError, type DcacheError } from '../../base/errors.js';
-import { isStorableKey, isWrite, type KeyRequest, type KvRequest } from '../../store/requests.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { partitionNumber, slotOf } from '../../cluster/slots.js';
+import { isSmall } from '../../links/forwarding/kv-frames.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
+import { isStorableKey, isWrite, type KeyRequest, type KvRequest, requestBytes } from '../../store/requests.js';
+import type { FastRequest, ScriptedTransaction } from '../../store/scripts.js';
+import { keyHash, KeyOrder, type Touch } from './key-order.js';
 import { answerForUnstorable } from './unstorable-keys.js';
+import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
 
 /** A request that is ordered by its key. */
 export abstract class InOrder extends PendingRequest {
   /** Set once the request has entered the ordering. */
-  order: KeyOrder | undefined;
+  order: OrderedRequests | undefined;
   hash = 0;
   touch: Touch = 'reads';
+  /** Set for a data write in ecc mode. */
+  generation: Generation | undefined;
+  /** The lane that a large write blocks until it is answered. */
+  heldLane: number | undefined;
 
-  /** Called with the request's reply. */
-  abstract onAnswer(answer: KvAnswer): void;
-  protected abstract onRefusal(error: DcacheError): void;
+  /** Called with the request's answer or failure. It must call `leave` before it reports a result. */
+  abstract onAnswer(outcome: KvAnswer | DcacheError): void;
 
   /** Answers a request that never reaches the store. */
   answerUnstorable(request: KeyRequest): void {
@@ -28,62 +36,116 @@ export abstract class InOrder extends PendingRequest {
     try {
       answer = answerForUnstorable(request);
     } catch (error) {
-      return this.onRefusal(asDcacheError(error));
+      return this.onAnswer(asDcacheError(error));
     }
     this.onAnswer(answer);
   }
 
   override onPlaced(): void {
     this.isPlaced = true;
-    this.order?.placed(this.hash);
+    this.order?.onPlaced(this);
   }
 
   protected answered(answer: KvAnswer): void {
-    this.leave();
     this.onAnswer(answer);
   }
 
   protected refused(error: DcacheError): void {
-    this.leave();
-    this.onRefusal(error);
+    this.onAnswer(error);
   }
 
   /** Requests that waited for this one start after the store has finished its current work. */
-  private leave(): void {
-    const { order, hash, touch, isPlaced } = this;
+  protected leave(): void {
+    const { order } = this;
     if (order === undefined) return;
-    if (order.isWaitedFor) queueMicrotask(() => order.over(hash, touch, isPlaced));
-    else order.over(hash, touch, isPlaced);
+    if (order.isWaitedFor) queueMicrotask(() => order.onOver(this));
+    else order.onOver(this);
   }
 }
 
 /** An ordered request that settles a promise. */
 class Awaited extends InOrder {
-  readonly onAnswer: (answer: KvAnswer) => void;
-  protected readonly onRefusal: (error: DcacheError) => void;
+  private readonly resolve: (answer: KvAnswer) => void;
+  private readonly reject: (error: DcacheError) => void;
 
   constructor(resolve: (answer: KvAnswer) => void, reject: (error: DcacheError) => void) {
     super();
-    this.onAnswer = resolve;
-    this.onRefusal = reject;
+    this.resolve = resolve;
+    this.reject = reject;
+  }
+
+  onAnswer(outcome: KvAnswer | DcacheError): void {
+    this.leave();
+    if (outcome instanceof DcacheError) this.reject(outcome);
+    else this.resolve(outcome);
   }
 }
 
-/** Stands for all keys in place of a key's hash. */
-const ALL_KEYS = -1;
-/** A request with more distinct keys waits for all earlier requests instead, because KeyOrder searches its keys linearly. */
+/** The most distinct keys of a batch, because KeyOrder searches its keys linearly. */
 const MAX_ORDERED_KEYS = 256;
+/** A write above this size may wait for memory or be sent in pieces, so that small ones would overtake it. */
+export const SMALL_WRITE_BYTES = 64 * 1024;
+
+/**
+ * A write that returns the old value is forwarded over a Session, and so loses its order with those on the forwarding
+ * link. Within a transaction it uses the link.
+ */
+export const keepsOrderWhenForwarded: (request: KeyRequest) => boolean = isSmall;
+
+/** Commands that are sent together, and that more can join until they start. */
+export interface Batch {
+  /** Whether later writes to the lane could overtake it although they are sent after it. */
+  readonly mayBeOvertaken: boolean;
+  run(ask: Ask): Promise<void>;
+  fail(error: unknown): void;
+}
+
+/** Work that waits for its keys, its lane or earlier data writes. */
+class Job implements Gated {
+  readonly hashes = new Set<number>();
+  /** Set while more commands may join. */
+  batch: Batch | undefined;
+  generation: Generation | undefined;
+  start: () => void = () => undefined;
+  /** The number of unmet conditions. The first is that the job has been set up. */
+  private missing = 1;
+  private readonly onReady: (job: Job) => void;
+
+  constructor(onReady: (job: Job) => void) {
+    this.onReady = onReady;
+  }
+
+  require(): void {
+    this.missing++;
+  }
+
+  readonly grant = (): void => {
+    if (--this.missing === 0) this.onReady(this);
+  };
+}
 
 export class OrderedRequests {
   private readonly service: RpcServer;
   private readonly authContext: AuthContext;
-  private readonly order = new KeyOrder();
-  /** Work that has not started and has nothing queued behind it, by key hash or ALL_KEYS. */
-  private readonly gatherings = new Map<number, unknown>();
+  private readonly keyOrder = new KeyOrder();
+  private readonly writeOrder = new WriteOrder<Job>();
+  /** The batches that have not started and are the last work for a key, by the key's hash. */
+  private readonly lastForKey = new Map<number, Job>();
+  /** The barrier that has not started and has nothing queued behind it, if it is a batch. */
+  private openBarrier: Batch | undefined;
+  /** The jobs that a caller on the stack is starting. Each may release the next, so recursion could overflow the stack. */
+  private readonly starting: Job[] = [];
+  /** The number of partitions, 1 in raft mode, or 0 while it is unknown. It never changes afterwards. */
+  private lanes = 0;
 
   constructor(service: RpcServer, authContext: AuthContext) {
     this.service = service;
     this.authContext = authContext;
+  }
+
+  /** Whether any request is waiting. */
+  get isWaitedFor(): boolean {
+    return this.keyOrder.isWaitedFor || this.writeOrder.isWaitedFor;
   }
 
   /**
@@ -91,286 +153,234 @@ export class OrderedRequests {
    * @param caller Must be used for this request only.
    */
   ask(request: KeyRequest, caller: InOrder): void {
-    if (!isStorableKey(request.key)) return caller.answerUnstorable(request);
-    const { service, authContext, order } = this;
-    const hash = keyHash(request.key);
-    if (this.gatherings.size > 0) this.endGathering(hash);
-    if (request.type === 'get' && order.mayUseFastGet(hash)) {
-      const known = service.tryFastGet(authContext, request, false);
-      if (known !== undefined) return caller.onAnswer(known);
+    if (!this.tryAsk(request, caller)) this.askLater(request, caller);
+  }
+
+  /** Works like `ask` if the request need not wait. Otherwise it does nothing and returns false. */
+  tryAsk(request: KeyRequest, caller: InOrder): boolean {
+    const mayLoseOrder = isWrite(request) && isStorableKey(request.key) && !keepsOrderWhenForwarded(request);
+    return !mayLoseOrder && this.tryAskPlain(request, caller);
+  }
+
+  /** Works like `tryAsk`, for a read or for a write that returns no old value. */
+  tryAskPlain(request: KeyRequest, caller: InOrder): boolean {
+    if (!isStorableKey(request.key)) {
+      caller.answerUnstorable(request);
+      return true;
     }
-    const touch = isWrite(request) ? 'writes' : 'reads';
-    caller.order = order;
+    if (request.type === 'get' || request.type === 'inspect') return this.tryRead(request, caller);
+    return this.tryWrite(request, 'data', caller);
+  }
+
+  /** Works like `tryAsk`, for a program that uses one storable key. */
+  tryAskProgram(request: ScriptedTransaction, kind: AccessKind, caller: InOrder): boolean {
+    caller.request = request;
+    return kind === 'read' ? this.tryRead(request, caller) : !this.isOneLog && this.tryWrite(request, kind, caller);
+  }
+
+  private tryRead(request: FastRequest, caller: InOrder): boolean {
+    const hash = keyHash(request.key);
+    const known = this.keyOrder.mayUseFastRead(hash)
+      ? this.service.tryFastRead(this.authContext, request, false)
+      : undefined;
+    if (known !== undefined) caller.onAnswer(known);
+    else if (this.keyOrder.enterImmediately(hash, 'reads')) this.submit(request, hash, 'reads', caller);
+    else return false;
+    return true;
+  }
+
+  private tryWrite(request: KeyRequest | ScriptedTransaction, kind: AccessKind, caller: InOrder): boolean {
+    const { writeOrder } = this;
+    const [hash, lane] = [keyHash(request.key), this.laneOf(request.key)];
+    if (writeOrder.lastIn(lane) !== undefined || requestBytes(request) > SMALL_WRITE_BYTES) return false;
+    if ((kind === 'push' && writeOrder.hasDataBeside(lane)) || !this.keyOrder.enterImmediately(hash, 'writes'))
+      return false;
+    if (kind === 'data' && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
+    this.submit(request, hash, 'writes', caller);
+    return true;
+  }
+
+  private submit(request: KvRequest, hash: number, touch: Touch, caller: InOrder): void {
+    caller.order = this;
     caller.hash = hash;
     caller.touch = touch;
-    if (order.enterImmediately(hash, touch)) service.submitWithRetry(authContext, request, caller);
-    else order.enter(hash, touch, () => service.submitWithRetry(authContext, request, caller));
+    this.service.submitWithRetry(this.authContext, request, caller);
+  }
+
+  onPlaced({ hash }: InOrder): void {
+    this.keyOrder.placed(hash);
+  }
+
+  onOver({ hash, touch, isPlaced, generation, heldLane }: InOrder): void {
+    this.keyOrder.over(hash, touch, isPlaced);
+    if (heldLane !== undefined) this.writeOrder.leave(heldLane);
+    if (generation !== undefined) this.writeOrder.onAnswered(generation);
   }
 
   /** Orders a request by every key that it names, including the watched keys of a transaction. Rejects with a DcacheError. */
   execute(request: KvRequest): Promise<KvAnswer> {
-    if (!('key' in request)) return this.alone((ask) => ask(request));
-    if (request.type === 'transaction') {
-      const keys = [...request.unchanged, ...request.requests].map(({ key }) => key);
-      return this.changeAll(keys, (ask) => ask(request));
-    }
+    if (!('key' in request) || request.type === 'transaction') return this.alone((ask) => ask(request));
     return new Promise((resolve, reject) => this.ask(request, new Awaited(resolve, reject)));
   }
 
-  /** Runs several requests for one key as if they were one write. */
-  change<Result>(key: Uint8Array, work: (ask: Ask) => Promise<Result>): Promise<Result> {
-    return this.changeAll([key], work);
-  }
-
-  /** Runs `work` as one write to all of `keys`. Requests for other keys neither wait for it nor delay it. */
-  private changeAll<Result>(keys: readonly Uint8Array[], work: (ask: Ask) => Promise<Result>): Promise<Result> {
-    const hashes = new Set(keys.map(keyHash));
-    if (hashes.size === 0 || hashes.size > MAX_ORDERED_KEYS) return this.alone(work);
-    for (const hash of hashes) this.endGathering(hash);
+  /** Runs several requests for one key as if they were one. */
+  change<Result>(key: Uint8Array, kind: AccessKind, work: (ask: Ask) => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
-      this.order.enterAll(hashes, () => {
-        work(this.askImmediately)
-          .finally(() => this.order.allOver(hashes))
-          .then(resolve, reject);
-      });
+      const run = (ask: Ask): Promise<void> => work(ask).then(resolve);
+      this.enqueue(key, kind, { mayBeOvertaken: true, run, fail: reject }).grant();
     });
   }
 
   /** Runs work that concerns all keys as a barrier: after all earlier requests and before all later ones. */
   alone<Result>(work: (ask: Ask) => Promise<Result>): Promise<Result> {
-    if (this.gatherings.size > 0) this.gatherings.clear();
+    for (const job of this.lastForKey.values()) job.batch = undefined;
+    this.lastForKey.clear();
+    this.openBarrier = undefined;
     return new Promise((resolve, reject) => {
-      this.order.enterAsBarrier(() => {
+      this.keyOrder.enterAsBarrier(() => {
         work(this.askImmediately)
-          .finally(() => this.order.aloneOver())
+          .finally(() => this.keyOrder.aloneOver())
           .then(resolve, reject);
       });
     });
   }
 
   /**
-   * Works like `change`, or like `alone` without a key, for work that batches more of its kind until it starts. Without
-   * a key, it starts only after all input that arrived with it has been read.
-   * @param gathering The batch, which `gatheringFor` returns in the meantime.
+   * Works like `change`, or like `alone` without a key, for a batch that `tryJoin` can find until it starts.
+   * @param isDeferred Whether it starts only after all input that arrived with it has been read.
    */
-  gather(key: Uint8Array | undefined, gathering: unknown, work: (ask: Ask) => Promise<void>): Promise<void> {
-    const hash = key === undefined ? ALL_KEYS : keyHash(key);
-    let hasBegun = false;
-    const begin = async (ask: Ask): Promise<void> => {
-      if (key === undefined) await Promise.resolve();
-      hasBegun = true;
-      if (this.gatherings.get(hash) === gathering) this.gatherings.delete(hash);
-      return work(ask);
+  gather(key: Uint8Array | undefined, kind: AccessKind, batch: Batch, isDeferred: boolean): void {
+    if (key === undefined) {
+      this.alone(async (ask) => {
+        await Promise.resolve();
+        if (this.openBarrier === batch) this.openBarrier = undefined;
+        return batch.run(ask);
+      }).catch((error: unknown) => batch.fail(error));
+      this.openBarrier = batch;
+      return;
+    }
+    const job = this.enqueue(key, kind, batch);
+    job.batch = batch;
+    this.lastForKey.set(keyHash(key), job);
+    if (isDeferred) queueMicrotask(job.grant);
+    else job.grant();
+  }
+
+  /**
+   * Offers a command to the batch that it would directly follow, and returns whether `add` has accepted it.
+   * @param key Undefined if the command may use any key.
+   */
+  tryJoin(key: Uint8Array | undefined, kind: AccessKind, add: (batch: Batch) => boolean): boolean {
+    const { writeOrder, lastForKey, openBarrier } = this;
+    if (openBarrier !== undefined) return add(openBarrier);
+    if (key === undefined || lastForKey.size === 0) return false;
+    const [hash, lane] = [keyHash(key), this.laneOf(key)];
+    const job = kind === 'read' ? lastForKey.get(hash) : writeOrder.lastIn(lane);
+    if (job?.batch === undefined) return false;
+    const isNewKey = !job.hashes.has(hash);
+    if (isNewKey && job.hashes.size === MAX_ORDERED_KEYS) return false;
+    const waitsForData = kind === 'push' && writeOrder.hasDataBeside(lane);
+    // A batch with data writes must not wait for later ones, which may be behind a push that waits for this batch.
+    // A new key may be held by such a write too, if their hashes collide.
+    const mayWaitForLater = waitsForData || (isNewKey && writeOrder.hasWaitingPushes);
+    if ((mayWaitForLater && job.generation !== undefined) || !add(job.batch)) return false;
+    if (waitsForData) writeOrder.waitForData(job);
+    if (kind === 'data' && this.lanes > 1) job.generation ??= writeOrder.onDataWrite(lane);
+    if (isNewKey) this.enterKey(job, hash, 'writes');
+    lastForKey.set(hash, job);
+    return true;
+  }
+
+  /** Whether programs wait for each other's keys at the node that runs them, so that they may be overtaken there. */
+  get isOneLog(): boolean {
+    return this.lanes <= 1;
+  }
+
+  private askLater(request: KeyRequest, caller: InOrder): void {
+    const { writeOrder } = this;
+    const job = new Job(this.onReady);
+    const lane = isWrite(request) ? this.laneOf(request.key) : undefined;
+    const staysAhead = requestBytes(request) <= SMALL_WRITE_BYTES && keepsOrderWhenForwarded(request);
+    caller.order = this;
+    caller.hash = keyHash(request.key);
+    caller.touch = lane === undefined ? 'reads' : 'writes';
+    if (lane !== undefined) writeOrder.enter(lane, job);
+    if (lane !== undefined && this.lanes > 1) caller.generation = writeOrder.onDataWrite(lane);
+    if (!staysAhead) caller.heldLane = lane;
+    job.start = () => {
+      this.service.submitWithRetry(this.authContext, request, caller);
+      if (lane !== undefined && staysAhead) writeOrder.leave(lane);
     };
-    const done = key === undefined ? this.alone(begin) : this.change(key, begin);
-    if (!hasBegun) this.gatherings.set(hash, gathering);
-    return done;
+    this.enterKey(job, caller.hash, caller.touch);
+    job.grant();
   }
 
-  /** Returns the open batch that a request for this key, or for all keys, would directly follow. */
-  gatheringFor(key: Uint8Array | undefined): unknown {
-    return this.gatherings.get(ALL_KEYS) ?? (key && this.gatherings.get(keyHash(key)));
+  /** Returns the job, which starts no sooner than the caller grants it. */
+  private enqueue(key: Uint8Array, kind: AccessKind, batch: Batch): Job {
+    const { writeOrder, keyOrder } = this;
+    const job = new Job(this.onReady);
+    const lane = kind === 'read' ? undefined : this.laneOf(key);
+    if (lane !== undefined) {
+      writeOrder.enter(lane, job);
+      if (kind === 'push' && writeOrder.hasDataBeside(lane)) writeOrder.waitForData(job);
+      if (kind === 'data' && this.lanes > 1) job.generation = writeOrder.onDataWrite(lane);
+    }
+    job.start = () => {
+      this.close(job);
+      const { mayBeOvertaken } = batch;
+      const end = (): void => {
+        for (const hash of job.hashes) keyOrder.over(hash, 'writes', false);
+        if (lane !== undefined && mayBeOvertaken) writeOrder.leave(lane);
+        if (job.generation !== undefined) writeOrder.onAnswered(job.generation);
+      };
+      batch.run(this.askImmediately).then(end, (error: unknown) => {
+        batch.fail(error);
+        end();
+      });
+      if (lane !== undefined && !mayBeOvertaken) writeOrder.leave(lane);
+    };
+    this.enterKey(job, keyHash(key), 'writes');
+    return job;
   }
 
-  private endGathering(hash: number): void {
-    this.gatherings.delete(hash);
-    this.gatherings.delete(ALL_KEYS);
+  private enterKey(job: Job, hash: number, touch: Touch): void {
+    // A command that joined a batch now could overtake this job.
+    const last = this.lastForKey.get(hash);
+    if (last !== undefined && last !== job) this.close(last);
+    this.openBarrier = undefined;
+    job.hashes.add(hash);
+    job.require();
+    this.keyOrder.enter(hash, touch, job.grant);
   }
 
-  private readonly askImmediately: Ask = (request) => {
+  private close(job: Job): void {
+    job.batch = undefined;
+    for (const hash of job.hashes) if (this.lastForKey.get(hash) === job) this.lastForKey.delete(hash);
+  }
+
+  private readonly onReady = (job: Job): void => {
+    const { starting } = this;
+    if (starting.push(job) > 1) return;
+    try {
+      for (const each of starting) each.start();
+    } finally {
+      starting.length = 0;
+    }
+  };
+
+  private laneOf(key: Uint8Array): number {
+    if (this.lanes === 0) {
+      const { mode, primaries } = this.service.topology.current;
+      this.lanes = mode === 'raft' ? 1 : primaries.length;
+    }
+    return this.lanes <= 1 ? 0 : partitionNumber(slotOf(key), this.lanes);
+  }
+
+  /** Sends a request of work that has already passed the ordering. */
+  readonly askImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
       return this.service.executeWithRetry(this.authContext, request);
     }
     return new Promise((resolve) => resolve(answerForUnstorable(request)));
   };
-}
-
-export type Touch = 'reads' | 'writes';
-
-interface Waiting {
-  readonly touch: Touch;
-  readonly begin: () => void;
-}
-
-/**
- * Orders one connection's work key by key. Work on a key starts once earlier work can no longer observe or overtake it.
- * Reads of a key run concurrently, as does work on different keys; work on all keys runs alone.
- *
- * A write need not have replied for that. Once it is *placed* (its change is in the primary's log after all earlier
- * ones), everything decided later comes after it, on this primary and on every later one.
- *
- * Most keys have only one request at a time, and are tracked in arrays of numbers: a Map of short-lived objects would
- * keep dead requests alive until a full garbage collection.
- */
-export class KeyOrder {
-  /**
-   * The hashes of the keys in use (keys that share a hash wait for each other needlessly). `touches` holds what is in
-   * flight for each: a number of reads, WRITTEN for a write whose order is not fixed yet, or 0 for writes whose order
-   * is.
-   */
-  private readonly hashes: number[] = [];
-  private readonly touches: number[] = [];
-  /** The number of started and unfinished requests for each hash. */
-  private readonly open: number[] = [];
-  private readonly waiting = new Map<number, Waiting[]>();
-  private inProgress = 0;
-  private isBarrier = false;
-  /** The barriers, which affect all keys, and everything queued behind them. */
-  private readonly gate: { readonly isAlone: boolean; readonly begin: () => void }[] = [];
-  /**
-   * The hashes whose waiting requests are being started by a caller on the stack. A request that starts may have its
-   * order fixed synchronously.
-   */
-  private readonly going = new Set<number>();
-
-  /** Whether any request is waiting. */
-  get isWaitedFor(): boolean {
-    return this.waiting.size > 0 || this.gate.length > 0;
-  }
-
-  /** Returns whether a read that completes before anything else starts may run now. */
-  mayUseFastGet(hash: number): boolean {
-    return this.mayEnter(hash, 'reads');
-  }
-
-  /** Works like `enter` if the request may start now. Returns false if it would have to wait. */
-  enterImmediately(hash: number, touch: Touch): boolean {
-    if (!this.mayEnter(hash, touch)) return false;
-    this.inProgress++;
-    this.add(hash, touch);
-    return true;
-  }
-
-  /**
-   * Calls `begin`, possibly immediately. The caller may then call `placed` for the same key, and must always call
-   * `over`.
-   */
-  enter(hash: number, touch: Touch, begin: () => void): void {
-    if (this.isBarrier || this.gate.length > 0) {
-      this.gate.push({ isAlone: false, begin: () => this.join(hash, touch, begin) });
-    } else this.join(hash, touch, begin);
-  }
-
-  /**
-   * Queues one write for several keys and calls `begin` when it is first for each of them; `allOver` must follow. The write joins all
-   * queues in one step, so any two writes have the same order in every queue that they share and cannot deadlock.
-   */
-  enterAll(hashes: ReadonlySet<number>, begin: () => void): void {
-    let missing = hashes.size;
-    const onGranted = (): void => {
-      if (--missing === 0) begin();
-    };
-    for (const hash of hashes) this.enter(hash, 'writes', onGranted);
-  }
-
-  allOver(hashes: ReadonlySet<number>): void {
-    for (const hash of hashes) this.over(hash, 'writes', false);
-  }
-
-  /** Records that the most recently started write to that key is placed. */
-  placed(hash: number): void {
-    const at = this.hashes.indexOf(hash);
-    if (at >= 0) this.touches[at] = 0;
-    if (this.waiting.size > 0) this.go(hash);
-  }
-
-  /** @param wasPlaced Whether `placed` was called for the request. */
-  over(hash: number, touch: Touch, wasPlaced: boolean): void {
-    this.inProgress--;
-    const at = this.hashes.indexOf(hash);
-    if (touch === 'reads') this.touches[at] = (this.touches[at] ?? 0) - 1;
-    else if (!wasPlaced) this.touches[at] = 0;
-    const left = (this.open[at] ?? 0) - 1;
-    if (left > 0) this.open[at] = left;
-    else this.forget(at);
-    if (this.waiting.size > 0) this.go(hash);
-    if (this.gate.length > 0) this.openGate();
-  }
-
-  /** Calls `begin` when nothing is in flight. Nothing else starts until `aloneOver` is called. */
-  enterAsBarrier(begin: () => void): void {
-    this.gate.push({ isAlone: true, begin });
-    this.openGate();
-  }
-
-  aloneOver(): void {
-    this.isBarrier = false;
-    this.openGate();
-  }
-
-  private join(hash: number, touch: Touch, begin: () => void): void {
-    this.inProgress++;
-    const waiting = this.waiting.get(hash);
-    if (waiting !== undefined) waiting.push({ touch, begin });
-    else if (!this.mayBegin(hash, touch)) this.waiting.set(hash, [{ touch, begin }]);
-    else {
-      this.add(hash, touch);
-      begin();
-    }
-  }
-
-  private go(hash: number): void {
-    if (!this.waiting.has(hash) || this.going.has(hash)) return;
-    this.going.add(hash);
-    for (;;) {
-      const waiting = this.waiting.get(hash);
-      const next = waiting?.[0];
-      if (waiting === undefined || next === undefined || !this.mayBegin(hash, next.touch)) break;
-      waiting.shift();
-      if (waiting.length === 0) this.waiting.delete(hash);
-      this.add(hash, next.touch);
-      next.begin();
-    }
-    this.going.delete(hash);
-  }
-
-  private mayEnter(hash: number, touch: Touch): boolean {
-    return !this.isBarrier && this.gate.length === 0 && !this.waiting.has(hash) && this.mayBegin(hash, touch);
-  }
-
-  private mayBegin(hash: number, touch: Touch): boolean {
-    const at = this.hashes.indexOf(hash);
-    const found = at < 0 ? 0 : (this.touches[at] ?? 0);
-    return found === 0 || (found > 0 && touch === 'reads');
-  }
-
-  private add(hash: number, touch: Touch): void {
-    let at = this.hashes.indexOf(hash);
-    if (at < 0) {
-      at = this.hashes.push(hash) - 1;
-      this.touches[at] = 0;
-      this.open[at] = 0;
-    }
-    this.open[at] = (this.open[at] ?? 0) + 1;
-    this.touches[at] = touch === 'reads' ? (this.touches[at] ?? 0) + 1 : WRITTEN;
-  }
-
-  /** Removes the entry by moving the last one into its position. */
-  private forget(at: number): void {
-    const [hash = 0, touch = 0, open = 0] = [this.hashes.pop(), this.touches.pop(), this.open.pop()];
-    if (at === this.hashes.length) return;
-    this.hashes[at] = hash;
-    this.touches[at] = touch;
-    this.open[at] = open;
-  }
-
-  private openGate(): void {
-    while (!this.isBarrier) {
-      const next = this.gate[0];
-      if (next === undefined || (next.isAlone && this.inProgress > 0)) return;
-      this.gate.shift();
-      this.isBarrier = next.isAlone;
-      next.begin();
-    }
-  }
-}
-
-const WRITTEN = -1;
-
-/** Hashes a key's bytes with FNV-1a. */
-function keyHash(key: Uint8Array): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] ?? 0), 0x01000193);
-  // A small integer, which needs no memory of its own.
-  return hash & 0x3fffffff;
 }

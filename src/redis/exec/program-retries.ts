@@ -6,10 +6,9 @@
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
-import { CONSUMERS_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import type { Ask } from '../../service/ask.js';
+import type { Ask, KvAnswer } from '../../service/ask.js';
 import type { KeyRequest, Script } from '../../store/requests.js';
-import { asLongProgram } from '../../store/scripts.js';
+import { asLongProgram, type ScriptedTransaction } from '../../store/scripts.js';
 import { isTooMuch, largestDeliveryIn, withDeliveryLimit } from '../scripts/program.js';
 
 const FIRST_DELIVERY_LIMIT = 16_384;
@@ -26,7 +25,7 @@ export const NO_RETRIES: Retries = { maySlice: false, mayLimit: false };
 
 /** Returns the retries that all nodes of the cluster support. */
 export function possibleRetries(service: RpcServer): Retries {
-  return { maySlice: service.hasDatabases, mayLimit: service.hasVersion(CONSUMERS_CLUSTER_VERSION) };
+  return { maySlice: service.features.timeSlicing, mayLimit: service.features.deliveryLimits };
 }
 
 export interface ProgramResult {
@@ -40,10 +39,19 @@ export interface ProgramResult {
  * @param ask Bypasses the connection's ordering, which the caller has already passed.
  */
 export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
+  return encodedReplyIn(await ask(requestFor(keys, script)));
+}
+
+const ANY_TYPE = { type: 'any' } as const;
+
+export function requestFor(keys: readonly Uint8Array[], script: Script): ScriptedTransaction {
   const [key] = keys;
   assert(key !== undefined, 'a program goes where its keys are');
-  const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: { type: 'any' } }));
-  const answer = await ask({ type: 'transaction', key, unchanged: [], requests, script });
+  const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: ANY_TYPE }));
+  return { type: 'transaction', key, unchanged: [], requests, script };
+}
+
+export function encodedReplyIn(answer: KvAnswer): Uint8Array {
   if (answer.type === 'transaction' && answer.encodedReply !== undefined) return answer.encodedReply;
   throw new DcacheError('INTERNAL', 'the reply to a script has no result');
 }

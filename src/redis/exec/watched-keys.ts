@@ -2,9 +2,9 @@
 import { bytesEqual } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
-import { stampIn, STATE_NAME } from '../collections/stream.js';
-import type { OrderedRequests } from './ordered-requests.js';
+import { stampIn, STATE_NAME } from '../../types/stream.js';
 import type { WatchedKey } from '../scripts/program.js';
+import type { OrderedRequests } from './ordered-requests.js';
 
 export async function seeKey(requests: OrderedRequests, key: Uint8Array): Promise<WatchedKey> {
   const answer = await requests.execute({ type: 'inspect', key });

@@ -2,11 +2,19 @@
  * Encodes lists of very many strings directly in wire format, one piece per event-loop iteration. A small object for
  * each of a million strings would take ten times as long and block other clients.
  */
+import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
-import { copyBytes } from '../../store/segments/record.js';
 import type { PinnedValue } from '../../store/requests.js';
-import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../exec/pacing.js';
-import { isList, type Pieces, type Protocol, type Reply, ReplyBuffer, writeReply } from './replies.js';
+import {
+  isList,
+  MOST_FRAMING_BYTES,
+  type Pieces,
+  type Protocol,
+  type Reply,
+  ReplyBuffer,
+  writeBulkAt,
+  writeReply,
+} from './replies.js';
 
 /** The part of the fields to return. `members` means the names, as a set. */
 export type FieldPart = 'names' | 'members' | 'values' | 'both';
@@ -18,8 +26,6 @@ const LARGEST_BLOCK_BYTES = 1024 * 1024;
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
 const STRINGS_A_PIECE = 10_000;
 const COPIED_BYTES_A_PIECE = 4 * 1024 * 1024;
-/** The maximum framing overhead of a bulk string. */
-const MOST_HEAD_BYTES = 16;
 
 /**
  * Builds a list of strings of unknown length. Each is encoded as it arrives, because millions of small objects would
@@ -32,14 +38,14 @@ export class StringList {
   private count = 0;
 
   add(string: Uint8Array): void {
-    const most = string.length + MOST_HEAD_BYTES;
+    const most = string.length + MOST_FRAMING_BYTES;
     if (this.at + most > this.block.length) {
       this.parts.push(this.block.subarray(0, this.at));
       const next = Math.min(Math.max(FIRST_BLOCK_BYTES, 4 * this.block.length), LARGEST_BLOCK_BYTES);
       this.block = Buffer.allocUnsafeSlow(Math.max(next, most));
       this.at = 0;
     }
-    this.at = writeBulk(this.block, this.at, string);
+    this.at = writeBulkAt(this.block, this.at, string);
     this.count++;
   }
 
@@ -98,12 +104,12 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
     do inPiece++;
     while ((more = cursor.next()) && inPiece < STRINGS_A_PIECE);
     const end = more ? cursor.start : fields.length;
-    const block = Buffer.allocUnsafeSlow(end - start + 2 * inPiece * MOST_HEAD_BYTES);
+    const block = Buffer.allocUnsafeSlow(end - start + 2 * inPiece * MOST_FRAMING_BYTES);
     const piece = new FieldCursor(fields.subarray(start, end));
     let at = 0;
     while (piece.next()) {
-      if (part !== 'values') at = writeBulk(block, at, piece.name);
-      if (part === 'values' || part === 'both') at = writeBulk(block, at, piece.value);
+      if (part !== 'values') at = writeBulkAt(block, at, piece.name);
+      if (part === 'values' || part === 'both') at = writeBulkAt(block, at, piece.value);
     }
     blocks.push(block.subarray(0, at));
     count += part === 'both' ? 2 * inPiece : inPiece;
@@ -137,14 +143,4 @@ function* itemsBehind(head: string, items: readonly Reply[], protocol: Protocol,
     writeReply(output, isFlat && isList(item) ? { type: 'several', replies: item } : item, protocol),
   );
   return { type: 'parts', parts: output.take() };
-}
-
-/** @returns The offset after the bulk string. */
-function writeBulk(target: Buffer, start: number, bytes: Uint8Array): number {
-  const bytesAt = start + target.write(`$${bytes.length}\r\n`, start, 'latin1');
-  copyBytes(bytes, target, bytesAt);
-  const end = bytesAt + bytes.length;
-  target[end] = 13;
-  target[end + 1] = 10;
-  return end + 2;
 }

@@ -96,14 +96,16 @@ export interface ReplySink {
   text(text: string): void;
   /** Writes bytes and keeps a reference to them, so they must not change afterwards. */
   bytes(bytes: Uint8Array): void;
+  /** Writes a bulk string, and keeps a reference to its bytes as `bytes` does. */
+  bulk(bytes: Uint8Array): void;
   pinned(value: PinnedValue): void;
 }
 
 export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): void {
   if (reply === null) return sink.text(protocol === 3 ? '_\r\n' : '$-1\r\n');
   if (typeof reply === 'number' || typeof reply === 'bigint') return sink.text(`:${reply}\r\n`);
-  if (typeof reply === 'string') return writeBulk(sink, Buffer.from(reply));
-  if (reply instanceof Uint8Array) return writeBulk(sink, reply);
+  if (typeof reply === 'string') return sink.bulk(Buffer.from(reply));
+  if (reply instanceof Uint8Array) return sink.bulk(reply);
   if (isList(reply)) return writeItems(sink, '*', reply, protocol);
   switch (reply.type) {
     case 'status':
@@ -132,7 +134,7 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
     case 'several':
       return reply.replies.forEach((each) => writeReply(sink, each, protocol));
     case 'text': {
-      if (protocol === 2) return writeBulk(sink, Buffer.from(reply.text));
+      if (protocol === 2) return sink.bulk(Buffer.from(reply.text));
       const bytes = Buffer.from(`txt:${reply.text}`);
       return writeLine(sink, `=${bytes.length}\r\n`, bytes);
     }
@@ -159,21 +161,105 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
   }
 }
 
-/** Encodes a reply that is sent to many clients. It must contain no pinned value. */
+/** Replies are short-lived, so consecutive ones share a block. */
+const SHARED_BLOCK_BYTES = 32 * 1024;
+
+/** Encodes one reply after another. */
+class BlockSink implements ReplySink {
+  private block = new Uint8Array(0);
+  /** The start and the end of the current reply. */
+  private from = 0;
+  private at = 0;
+
+  text(text: string): void {
+    this.reserve(text.length);
+    const { block } = this;
+    let { at } = this;
+    for (let i = 0; i < text.length; i++) block[at++] = text.charCodeAt(i);
+    this.at = at;
+  }
+
+  bytes(bytes: Uint8Array): void {
+    this.reserve(bytes.length);
+    this.block.set(bytes, this.at);
+    this.at += bytes.length;
+  }
+
+  bulk(bytes: Uint8Array): void {
+    this.reserve(bytes.length + MOST_FRAMING_BYTES);
+    this.at = writeBulkAt(this.block, this.at, bytes);
+  }
+
+  pinned({ parts }: PinnedValue): void {
+    for (const part of parts) this.bytes(part);
+  }
+
+  /** Discards what a failed encoding has left. */
+  begin(): void {
+    this.at = this.from;
+  }
+
+  take(): Uint8Array {
+    const reply = this.block.subarray(this.from, this.at);
+    this.from = this.at;
+    if (this.block.length > SHARED_BLOCK_BYTES) this.moveTo(0);
+    return reply;
+  }
+
+  private reserve(bytes: number): void {
+    if (this.at + bytes <= this.block.length) return;
+    this.moveTo(Math.max(SHARED_BLOCK_BYTES, 2 * (this.at - this.from) + bytes + MOST_FRAMING_BYTES));
+  }
+
+  private moveTo(blockBytes: number): void {
+    const begun = this.block.subarray(this.from, this.at);
+    this.block = new Uint8Array(blockBytes);
+    this.block.set(begun);
+    [this.from, this.at] = [0, begun.length];
+  }
+}
+
+const SINK = new BlockSink();
+
+/** Returns the encoded reply. It copies pinned values, and does not release them. */
 export function writtenReply(reply: Reply, protocol: Protocol): Uint8Array {
-  const parts: Uint8Array[] = [];
-  const text = (latin1: string): void => void parts.push(Buffer.from(latin1, 'latin1'));
-  const bytes = (part: Uint8Array): void => void parts.push(part);
-  writeReply({ text, bytes, pinned: ({ parts: pinned }) => pinned.forEach(bytes) }, reply, protocol);
-  return Buffer.concat(parts);
+  // A large reply is built first, because that may encode other replies.
+  const whole = isLarge(reply) ? reply.whole() : reply;
+  SINK.begin();
+  writeReply(SINK, whole, protocol);
+  return SINK.take();
+}
+
+export function isWritten(reply: Reply): reply is Extract<Reply, { readonly type: 'written' }> {
+  return typeof reply === 'object' && reply !== null && 'type' in reply && reply.type === 'written';
+}
+
+/** The maximum framing overhead of a bulk string. */
+export const MOST_FRAMING_BYTES = 16;
+const [DOLLAR, ZERO, CR, LF] = [0x24, 0x30, 0x0d, 0x0a];
+/** Up to this length, copying byte by byte is faster than a call to `set`. */
+const BYTEWISE_BYTES = 32;
+
+/** Writes a bulk string, for which `target` must have space, and returns the offset after it. */
+export function writeBulkAt(target: Uint8Array, start: number, bytes: Uint8Array): number {
+  const { length } = bytes;
+  let at = start + 2;
+  for (let rest = length; rest >= 10; rest = (rest / 10) | 0) at++;
+  target[start] = DOLLAR;
+  for (let digit = at - 1, rest = length; digit > start; digit--, rest = (rest / 10) | 0)
+    target[digit] = ZERO + (rest % 10);
+  target[at++] = CR;
+  target[at++] = LF;
+  if (length > BYTEWISE_BYTES) target.set(bytes, at);
+  else for (let i = 0; i < length; i++) target[at + i] = bytes[i] ?? 0;
+  at += length;
+  target[at++] = CR;
+  target[at++] = LF;
+  return at;
 }
 
 export function isList(reply: Reply): reply is readonly Reply[] {
   return Array.isArray(reply);
-}
-
-function writeBulk(sink: ReplySink, bytes: Uint8Array): void {
-  writeLine(sink, `$${bytes.length}\r\n`, bytes);
 }
 
 function writeLine(sink: ReplySink, head: string, body: string | Uint8Array): void {
@@ -184,7 +270,10 @@ function writeLine(sink: ReplySink, head: string, body: string | Uint8Array): vo
 
 function writeItems(sink: ReplySink, kind: string, items: readonly Reply[], protocol: Protocol): void {
   sink.text(`${kind}${items.length}\r\n`);
-  for (const item of items) writeReply(sink, item, protocol);
+  for (const item of items) {
+    if (item instanceof Uint8Array) sink.bulk(item);
+    else writeReply(sink, item, protocol);
+  }
 }
 
 const DOUBLE_BYTES = 8;
@@ -193,7 +282,11 @@ const DOUBLE_BYTES = 8;
 export function replyBytes(reply: Reply | undefined): number {
   if (typeof reply === 'string' || reply instanceof Uint8Array) return reply.length;
   if (typeof reply !== 'object' || reply === null) return 0;
-  if (isList(reply)) return reply.reduce((sum: number, item) => sum + replyBytes(item), 0);
+  if (isList(reply)) {
+    let bytes = 0;
+    for (const item of reply) bytes += replyBytes(item);
+    return bytes;
+  }
   if (reply.type === 'map' || reply.type === 'pairs')
     return reply.entries.reduce((sum, pair) => sum + replyBytes(pair), 0);
   if (reply.type === 'double') return DOUBLE_BYTES;
@@ -248,6 +341,14 @@ export class ReplyBuffer implements ReplySink {
     this.reserve(bytes.length);
     this.block.set(bytes, this.at);
     this.at += bytes.length;
+  }
+
+  bulk(bytes: Uint8Array): void {
+    if (bytes.length > COPIED_BYTES) return writeLine(this, `$${bytes.length}\r\n`, bytes);
+    this.reserve(bytes.length + MOST_FRAMING_BYTES);
+    const end = writeBulkAt(this.block, this.at, bytes);
+    this.totalBytes += end - this.at;
+    this.at = end;
   }
 
   pinned(value: PinnedValue): void {

@@ -4,7 +4,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { bytesEqual, ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import type { Script, SeenKey } from '../../store/requests.js';
 import type { Protocol } from '../resp/replies.js';
 
@@ -57,7 +57,8 @@ export function encodeProgram(program: Program): Uint8Array {
 }
 
 function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, sign: number): Uint8Array {
-  const writer = new ByteWriter(args.reduce((sum, arg) => sum + arg.length + 5, text.length + 16));
+  const writer = scratch;
+  writer.clear();
   const extras = (scope?.lists ? KEY_LISTS_SIGN : 0) + (scope?.unstorable ? UNSTORABLE_SIGN : 0);
   writer.uint8(sign + protocol + (scope === undefined ? 0 : SCOPE_SIGN + extras));
   if (scope !== undefined) {
@@ -73,7 +74,7 @@ function encoded({ text, args, protocol, scope }: Omit<Program, 'mayPublish'>, s
   }
   writer.lengthAndBytes(text).varint(args.length);
   for (const arg of args) writer.lengthAndBytes(arg);
-  return writer.finish();
+  return takeScratch();
 }
 
 function writeKeyLists(writer: ByteWriter, lists: readonly KeyList[]): void {
@@ -85,11 +86,11 @@ function writeKeyLists(writer: ByteWriter, lists: readonly KeyList[]): void {
 }
 
 export interface WatchedKey extends SeenKey {
-  /** The content stamp of a stream (collections/stream.ts), which is compared instead of the version. From cluster version 7 on. */
+  /** The content stamp of a stream (types/stream.ts), which is compared instead of the version. From cluster version 7 on. */
   readonly stamp?: Uint8Array;
 }
 
-export interface CommandList {
+export interface CommandList<Word = Uint8Array> {
   /** Nothing is applied unless these keys are unchanged. */
   readonly watched: readonly WatchedKey[];
   /**
@@ -99,7 +100,7 @@ export interface CommandList {
   /**
    * The commands, each starting with its name. From cluster version 7 on, entries may also be scripts (`listedScript`).
    */
-  readonly commands: readonly (readonly Uint8Array[])[];
+  readonly commands: readonly (readonly Word[])[];
   /** The client's protocol version. */
   readonly protocol: Protocol;
 }
@@ -118,8 +119,22 @@ const CLUSTER = 255;
  */
 const LIST_TEXT = fromLatin1('#!upgrade-all-nodes-first\n');
 
+/** Programs and their results are short-lived, so they are assembled in one buffer and copied to a slab. */
+const SLAB = new ByteSlab();
+const SCRATCH_BYTES = 16 * 1024;
+let scratch = new ByteWriter(SCRATCH_BYTES);
+
+function takeScratch(): Uint8Array {
+  if (scratch.length <= SCRATCH_BYTES) return scratch.moveTo(SLAB.take(scratch.length), 0);
+  const bytes = scratch.finishView();
+  scratch = new ByteWriter(SCRATCH_BYTES);
+  return bytes;
+}
+
 export function encodeCommands({ watched, yields = [], commands, protocol }: CommandList): Uint8Array {
-  const writer = new ByteWriter().varint(watched.length);
+  const writer = scratch;
+  writer.clear();
+  writer.varint(watched.length);
   for (const { key, version, expiresAtMs } of watched) {
     writer
       .lengthAndBytes(key)
@@ -134,7 +149,7 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
   if (watched.some(({ stamp }) => stamp !== undefined)) {
     for (const { stamp = EMPTY_BYTES } of watched) writer.lengthAndBytes(stamp);
   }
-  return encoded({ text: LIST_TEXT, args: [writer.finish(), ...yields], protocol }, LIST_SIGN);
+  return encoded({ text: LIST_TEXT, args: [takeScratch(), ...yields], protocol }, LIST_SIGN);
 }
 
 /**
@@ -154,11 +169,16 @@ export function listedScriptIn(
   return { script: { program, readsOnly: flag?.[0] === 1 }, keys: words.slice(3) };
 }
 
+/** Returns whether the bytes are a list of commands, without the prefix of a batch, a long script or a delivery limit. */
+export function isCommandList(program: Uint8Array): boolean {
+  return program[0] === LIST_SIGN + 2 || program[0] === LIST_SIGN + 3;
+}
+
 /**
  * Decodes a program into views of `bytes`.
  * @throws MalformedBytes
  */
-export function decodeProgram(bytes: Uint8Array): Program | CommandList {
+export function decodeProgram(bytes: Uint8Array): Program | CommandList<Buffer> {
   const reader = new ByteReader(bytes);
   const sign = reader.uint8();
   const protocol = sign % UNSTORABLE_SIGN === 3 ? 3 : 2;
@@ -170,10 +190,10 @@ export function decodeProgram(bytes: Uint8Array): Program | CommandList {
   if ((sign & LIST_SIGN) === 0) return { text, args, protocol, mayPublish, ...scope };
   const list = new ByteReader(args[0] ?? EMPTY_BYTES);
   const seen = listIn(list, seenIn);
-  const commands = listIn(list, () => listIn(list, bytesIn));
+  const commands = listIn(list, () => listIn(list, wordIn));
   const watched = list.remaining === 0 ? seen : seen.map((each) => withStamp(each, list.lengthAndBytes()));
   list.end();
-  return { watched, commands, protocol, ...(args.length > 1 && { yields: args.slice(1) }) };
+  return { watched, commands, protocol, yields: args.length > 1 ? args.slice(1) : undefined };
 }
 
 function withStamp(seen: SeenKey, stamp: Uint8Array): WatchedKey {
@@ -209,6 +229,11 @@ function listIn<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): I
 
 function bytesIn(reader: ByteReader): Uint8Array {
   return reader.lengthAndBytes();
+}
+
+function wordIn(reader: ByteReader): Buffer {
+  const bytes = reader.lengthAndBytes();
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 function seenIn(reader: ByteReader): SeenKey {
@@ -268,13 +293,14 @@ export function largestDeliveryIn(encodedReply: Uint8Array): number | undefined 
 /** @param replies The replies in wire format, or the reason why nothing was done. */
 export function encodeReplies(replies: readonly Uint8Array[] | 'changed' | 'tooLarge'): Uint8Array {
   if (typeof replies === 'string') return Uint8Array.of(OUTCOME[replies]);
-  const writer = new ByteWriter(replies.reduce((sum, { length }) => sum + length + 5, 8));
-  writer.uint8(OUTCOME.done).varint(replies.length);
-  for (const reply of replies) writer.lengthAndBytes(reply);
-  return writer.finish();
+  scratch.clear();
+  scratch.uint8(OUTCOME.done).varint(replies.length);
+  for (const reply of replies) scratch.lengthAndBytes(reply);
+  return takeScratch();
 }
 
-/** The result of a command list. `refused` is a single error in wire format that replaces all replies. */
+/** The result of a command list. `refused` is one reply in wire format that replaces the list: an error, or the reply
+ * of a lone command that ran on this node. */
 export type CommandReplies = readonly Uint8Array[] | 'changed' | 'tooLarge' | { readonly refused: Uint8Array };
 
 export function decodeReplies(encodedReply: Uint8Array): CommandReplies {

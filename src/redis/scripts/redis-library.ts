@@ -1,11 +1,11 @@
 /** Implements the `redis` table of scripts: command calls and reply helpers. */
 import { createHash } from 'node:crypto';
 import type { Logger } from '../../base/log.js';
+import { mapPaced, type Paced } from '../../base/paced.js';
 import type { Arguments, Builtin } from '../../lua/arguments.js';
 import { general, stepsToWrite } from '../../lua/number-text.js';
 import { LuaTable, LuaError, NOTHING, type Value, type Values } from '../../lua/values.js';
 import { REDIS_VERSION } from '../commands/connection-commands.js';
-import { mapPaced, type Paced } from '../exec/pacing.js';
 import { isError, isList, type Protocol, type Reply } from '../resp/replies.js';
 import { luaValue } from './lua-replies.js';
 

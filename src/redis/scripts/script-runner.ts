@@ -9,46 +9,52 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields } from '../../base/log.js';
-import { CONSUMERS_CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import { TransactionOverlay, type ReadKey } from '../../store/overlay/transaction-overlay.js';
+import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { type Features, featuresOf } from '../../compat/features.js';
+import { library } from '../../lua/arguments.js';
+import { Interpreter } from '../../lua/interpreter.js';
+import { type Bounds, Stopped } from '../../lua/machine.js';
+import { CompileError } from '../../lua/syntax.js';
+import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
+import { transactionRefusal, withoutLastDeletes } from '../../store/commands/transaction.js';
 import { nameOf } from '../../store/databases.js';
+import { TransactionOverlay, type ReadKey } from '../../store/overlay/transaction-overlay.js';
 import { type KeyEvent, type KeyRequest, requestBytes, type Script, type SeenKey } from '../../store/requests.js';
 import {
   type BuiltKeys,
   KeyNeeded,
+  type LoneResult,
   type LongScript,
   type ScriptAnswer,
   type ScriptedTransaction,
   type ScriptEngine,
 } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
-import { library } from '../../lua/arguments.js';
-import { Interpreter } from '../../lua/interpreter.js';
-import { type Bounds, Stopped } from '../../lua/machine.js';
-import { CompileError } from '../../lua/syntax.js';
-import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
+import { PAGE_BYTES } from '../../types/counted-btree.js';
 import { type Command, CommandError, usesScatterGather, isTimeSliced } from '../exec/command.js';
-import { PAGE_BYTES } from '../../order/counted-btree.js';
+import { type ListRun, runCommands, runCommandsTimeSliced } from '../exec/command-list.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
-import { ITEMS_A_PIECE } from '../exec/pacing.js';
+import { Executor } from '../exec/executor.js';
+import { executeLone, LoneCommand, loneCommandIn } from '../exec/lone-command.js';
 import { isLarge, type Reply } from '../resp/replies.js';
-import { commandTimeSliced, commandWithin, type CommandsWithin } from './commands-within.js';
 import { CompiledScripts, digestOf } from './compiled-scripts.js';
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
+import { MemoryClaim } from './memory-claim.js';
 import {
   type CommandList,
   decodeProgram,
   encodeLimitUnused,
+  encodeReplies,
+  isCommandList,
   type Program,
   splitDeliveryLimit,
   textOf,
   TOO_MUCH_AT_ONCE,
 } from './program.js';
-import { MemoryClaim } from './memory-claim.js';
 import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
-import { type ListWithin, runCommandsTimeSliced, runCommands } from './command-list.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
 
 /** The number of bytes that commands process per interpreter step. */
@@ -66,7 +72,7 @@ const MANY_ITEMS = 200;
 /** The budget per item of a time-sliced script: several times what BullMQ needs to remove a job. */
 const ITEM_STEPS = 5_000;
 const ITEM_BYTES = 2_048;
-/** How many times a script may copy what its consumer commands deliver. */
+/** How many times a script may copy what its consumer commands deliver, and the large strings that it reads. */
 const DELIVERY_COPIES = 4;
 /** The size of a time slice: a few milliseconds. */
 const STEPS_A_TURN = 100_000;
@@ -88,7 +94,7 @@ export class ScriptRunner implements ScriptEngine {
   private readonly log: ScriptLog;
   private readonly bounds: Bounds;
   private readonly interpreter = new Interpreter(randomInt(2 ** 32));
-  private readonly draft = new TransactionOverlay();
+  private readonly overlay = new TransactionOverlay();
   private nowMs = 0;
   /** Whether this runner is dedicated to one time-sliced script. */
   private isLong = false;
@@ -96,6 +102,8 @@ export class ScriptRunner implements ScriptEngine {
   private readonly compiled = new CompiledScripts(this.interpreter);
   /** The largest number of items in a reply to a command of the running script. */
   private longestReply = 0;
+  /** The total size of the large strings that this runner's time-sliced script has read. */
+  private largeBytes = 0;
   /** The remaining budget of the running request: steps for scripts, and bytes for command lists. */
   private left = { steps: 0, bytes: 0 };
   private host: ScriptHost | undefined;
@@ -122,7 +130,7 @@ export class ScriptRunner implements ScriptEngine {
   begin(read: ReadKey, nowMs: number, isHere: BuiltKeys = () => true, knowsCollections = false): void {
     this.nowMs = nowMs;
     this.isHere = isHere;
-    this.draft.begin(read, nowMs, knowsCollections);
+    this.overlay.begin(read, nowMs, knowsCollections);
   }
 
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
@@ -144,7 +152,9 @@ export class ScriptRunner implements ScriptEngine {
     const { limit, isReached, largest } = this.quota;
     // A delivery limit that cut nothing short cannot have helped: the sender is told which one might.
     if (limit !== Infinity && !isReached) return { encodedReply: encodeLimitUnused(largest), isStopped: true };
-    return this.claim.mayUseReserve && this.knowsConsumerForms ? { ...answer, mayUseReserve: true } : answer;
+    if (!this.claim.mayUseReserve || !this.features.deliveryLimits) return answer;
+    const { encodedReply, isStopped, events } = answer;
+    return { encodedReply, isStopped, events, mayUseReserve: true };
   }
 
   /** Resets the per-request accounting, and returns the request's program without the delivery limit. */
@@ -155,8 +165,8 @@ export class ScriptRunner implements ScriptEngine {
     return program;
   }
 
-  private get knowsConsumerForms(): boolean {
-    return this.clusterVersion() >= CONSUMERS_CLUSTER_VERSION;
+  private get features(): Features {
+    return featuresOf(this.clusterVersion());
   }
 
   private answerTo({ program: bytes, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
@@ -189,29 +199,33 @@ export class ScriptRunner implements ScriptEngine {
 
   /** The number of stored items that the script traverses, as far as known. */
   private get items(): number {
-    return Math.min(Math.max(this.draft.foundKeys, this.longestReply, this.quota.largest), LIMITS.maxLongScriptKeys);
+    return Math.min(Math.max(this.overlay.foundKeys, this.longestReply, this.quota.largest), LIMITS.maxLongScriptKeys);
   }
 
   beginLong({ script, requests }: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript {
     const { watch } = this;
     const own = new ScriptRunner(this.table, this.log, this.bounds);
-    const { draft } = own;
+    const { overlay } = own;
     own.watch = watch;
     own.clusterVersion = this.clusterVersion;
     own.isLong = true;
     own.begin(read, nowMs, isHere, true);
     own.events = watch?.wantsEvents === true ? [] : undefined;
-    draft.keepLittle();
+    overlay.keepLittle();
     let effects: ReturnType<LongScript['effects']> = { unchanged: [], requests: [] };
     const turns = (function* (): Generator<undefined, ScriptAnswer> {
       const answer = own.unlessWanting(own.endRequest(yield* own.inTurns(script, requests)));
       if (answer.isStopped) return answer;
-      effects = { requests: yield* draft.changesTimeSliced(KEYS_A_TURN), unchanged: draft.dependedOn };
+      effects = { requests: yield* overlay.changesTimeSliced(KEYS_A_TURN), unchanged: overlay.dependedOn };
+      const isPlainList = isCommandList(script.program.subarray(1)) && own.quota.largest === 0;
+      // The store would refuse the writes only after it has logged or planned them, which takes one long iteration.
+      if (isPlainList && transactionRefusal(withoutLastDeletes(effects.requests), () => undefined) !== undefined)
+        return { encodedReply: encodeReplies('tooLarge'), isStopped: true };
       if (fitsAnEntry(effects)) return answer;
       return own.quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys');
     })();
     const hear = (key: Uint8Array | undefined): void =>
-      void (long.isOvertaken ||= key === undefined || draft.hasSeen(key));
+      void (long.isOvertaken ||= key === undefined || overlay.hasSeen(key));
     const long = {
       isOvertaken: false,
       effects: () => effects,
@@ -223,8 +237,8 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   /**
-   * Runs a script in time slices. Its budget grows with each item that it traverses, so an endless loop is still
-   * stopped.
+   * Runs a script in time slices. Its budget grows with each item that it traverses and each large string that it
+   * reads, so an endless loop is still stopped.
    */
   private *inTurns({ program, readsOnly }: Script, keys: readonly KeyRequest[]): Generator<undefined, ScriptAnswer> {
     const published: PublishedMessage[] = [];
@@ -234,7 +248,7 @@ export class ScriptRunner implements ScriptEngine {
       const decoded = decodeProgram(this.beginRequest(program.subarray(1)));
       if ('commands' in decoded) {
         this.left = { steps: this.bounds.steps, bytes: LIMITS.maxValueBytes };
-        return yield* runCommandsTimeSliced(this.withinList(readsOnly, keys, 1), decoded, this.watch);
+        return yield* runCommandsTimeSliced(this.listRun(readsOnly, keys, 1), decoded);
       }
       const source = textOf(decoded.text);
       try {
@@ -243,12 +257,18 @@ export class ScriptRunner implements ScriptEngine {
         let turn = turns.next();
         for (; turn.done !== true; turn = turns.next()) {
           [steps, bytes] = [steps - turn.value.steps, bytes - turn.value.bytes];
-          if (steps + this.items * ITEM_STEPS + this.quota.bytes < 0) throw new Stopped('time');
-          if (bytes + this.items * ITEM_BYTES + DELIVERY_COPIES * this.quota.bytes < 0) throw new Stopped('memory');
+          const inputBytes = this.quota.bytes + this.largeBytes;
+          if (steps + this.items * ITEM_STEPS + inputBytes < 0) throw new Stopped('time');
+          if (bytes + this.items * ITEM_BYTES + DELIVERY_COPIES * inputBytes < 0) throw new Stopped('memory');
           yield;
         }
         const deliveredBytes = DELIVERY_COPIES * this.quota.bytes + this.quota.largest * FIELD_BYTES;
-        reply = luaReply(turn.value, decoded.protocol, host.protocol, LIMITS.maxTransactionBytes + deliveredBytes);
+        reply = luaReply(
+          turn.value,
+          decoded.protocol,
+          host.protocol,
+          LIMITS.maxTransactionBytes + deliveredBytes + this.largeBytes,
+        );
       } catch (error) {
         reply = this.errorReply(error, source);
       }
@@ -264,7 +284,7 @@ export class ScriptRunner implements ScriptEngine {
 
   /** @param source The source of a script that arrived without its text. */
   private runOne({ program, readsOnly }: Script, keys: readonly KeyRequest[], source?: string): ScriptAnswer {
-    this.draft.nextScript();
+    this.overlay.nextScript();
     const decoded = decodeProgram(program);
     if ('commands' in decoded) return this.repliesTo(decoded, readsOnly, keys);
     const published: PublishedMessage[] = [];
@@ -288,6 +308,21 @@ export class ScriptRunner implements ScriptEngine {
     return { encodedReply: encodeBatchResults(all), isStopped: false };
   }
 
+  runLone({ script, key }: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined {
+    const call = script instanceof LoneCommand ? script : loneCommandIn(this.table, script);
+    if (call === undefined) return undefined;
+    const setting = {
+      nowMs,
+      indexesGroups: this.features.consumerIndexes,
+      wantsEvents: this.watch?.wantsEvents === true,
+    };
+    const result = executeLone(call, key, read, setting);
+    // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
+    return result === undefined || call === script
+      ? result
+      : { ...result, encodedReply: encodeReplies([result.encodedReply]) };
+  }
+
   faultOf(text: Uint8Array): string | undefined {
     try {
       this.compiled.get(textOf(text));
@@ -300,52 +335,53 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   get seen(): readonly SeenKey[] {
-    return this.draft.seen;
+    return this.overlay.seen;
   }
 
   changes(): readonly KeyRequest[] {
-    return this.draft.changes();
+    return this.overlay.changes();
   }
 
-  private repliesTo(list: CommandList, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
+  private repliesTo(list: CommandList<Buffer>, isReadOnly: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
     // It can be done in turns instead, and so gives up early.
     const { commands, watched } = list;
     const hasOtherWay = commands.length === 1 && watched.length === 0 && canBeTimeSliced(this.table, commands[0] ?? []);
-    return runCommands(this.withinList(isReadOnly, keys, hasOtherWay ? EARLY : 1), list, this.watch);
+    return runCommands(this.listRun(isReadOnly, keys, hasOtherWay ? EARLY : 1), list);
   }
 
   /** @param weight The factor by which the bytes that the commands handle are charged. */
-  private withinList(isReadOnly: boolean, keys: readonly KeyRequest[], weight: number): ListWithin {
-    const { table, draft, nowMs, events, quota, knowsConsumerForms: indexesGroups } = this;
-    const names = new Set(keys.map(({ key }) => textOf(key)));
+  private listRun(isReadOnly: boolean, keys: readonly KeyRequest[], weight: number): ListRun {
+    const { table, overlay, nowMs, events, quota, watch } = this;
     const onBytes = (bytes: number, fields: number): void => {
       this.left.bytes -= weight * (bytes + fields * FIELD_BYTES);
       if (this.left.bytes < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands process too much data at a time');
     };
-    const onPause = weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined;
-    return {
+    const executor = new Executor({
       table,
-      draft,
-      keys: names,
+      overlay,
+      nowMs,
+      quota,
+      indexesGroups: this.features.consumerIndexes,
+      keys,
+      scope: undefined,
       isReadOnly,
       refusesLarge: true,
-      nowMs,
-      onBytes,
-      onPause,
+      published: undefined,
       events,
-      quota,
-      indexesGroups,
       onWrite: this.claim.onListedWrite,
-      runScript: (script, declared) => this.runListedScript(script, declared),
-    };
+      onBytes,
+      onPause: weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined,
+    });
+    return { executor, watch, runScript: (script, declared) => this.runListedScript(script, declared) };
   }
 
   private runListedScript({ program: bytes, readsOnly }: Script, declared: readonly Uint8Array[]): Uint8Array {
     const program = decodeProgram(bytes);
     if ('commands' in program) throw new MalformedBytes('a list of commands contains another');
     const keys = declared.map((key): KeyRequest => ({ type: 'get', key }));
-    const reply = this.replyOf(program, textOf(program.text), readsOnly, keys, []);
-    if (this.lists === undefined) return Buffer.from(reply, 'latin1');
+    const published: PublishedMessage[] = [];
+    const reply = this.replyOf(program, textOf(program.text), readsOnly, keys, published);
+    if (this.lists === undefined) return withMessages(Buffer.from(reply, 'latin1'), published);
     this.lists = undefined;
     throw new CommandError('after WATCH a script cannot call KEYS');
   }
@@ -385,35 +421,37 @@ export class ScriptRunner implements ScriptEngine {
     keys: readonly KeyRequest[],
     messages: PublishedMessage[],
   ): { readonly run: LuaFunction; readonly host: ScriptHost } {
-    const { table, draft, nowMs, interpreter, isHere, events } = this;
+    const { table, overlay, nowMs, interpreter, isHere, events } = this;
     const { run, flags } = this.compiled.get(source);
-    const declared = keys.slice(0, scope?.declared).map(({ key }) => key);
-    const texts = declared.map(textOf);
-    const within: CommandsWithin = {
+    const declaredKeys = keys.slice(0, scope?.declared);
+    const executor = new Executor({
       table,
-      draft,
+      overlay,
       nowMs,
-      events,
       quota: this.quota,
-      onWrite: this.claim.forScript(flags),
-      indexesGroups: this.knowsConsumerForms,
-      keys: new Set(texts),
-      isReadOnly: readsOnly || flags?.includes('no-writes') === true,
+      indexesGroups: this.features.consumerIndexes,
+      keys: declaredKeys,
       scope: scope && {
         database: scope.database,
         isCluster: scope.isCluster,
         prefixes: scope.prefixes,
         isHere,
-        lists: () => (this.lists ??= new KeyLists(scope, draft)),
+        lists: () => (this.lists ??= new KeyLists(scope, overlay)),
       },
+      isReadOnly: readsOnly || flags?.includes('no-writes') === true,
+      refusesLarge: false,
       published: mayPublish === true ? messages : undefined,
+      events,
+      onWrite: this.claim.forScript(flags),
       onBytes: (bytes, fields) => {
         interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS);
         // One large element cannot be divided.
         bytesOfCommand += Math.min(bytes, fields * PAGE_BYTES);
         if (bytesOfCommand > MOST_BYTES_AT_ONCE && scope !== undefined && !this.isLong) this.maybeGiveUp(name);
       },
-    };
+      admitsLargeString: (bytes) => scope !== undefined && this.admitsLargeString(bytes),
+      onPause: undefined,
+    });
     let [name, bytesOfCommand] = [EMPTY_BYTES, 0];
     const whole = (answer: Reply): Reply => {
       const reply = isLarge(answer) ? answer.whole() : answer;
@@ -427,13 +465,13 @@ export class ScriptRunner implements ScriptEngine {
       command: (words) => {
         name = words[0] ?? EMPTY_BYTES;
         bytesOfCommand = 0;
-        return whole(commandWithin(within, words));
+        return whole(executor.execute(words));
       },
       *commandTimeSliced(words) {
-        return whole(yield* commandTimeSliced(within, words));
+        return whole(yield* executor.executePaced(words));
       },
     };
-    const names = declared.map((key, i) => texts[i]?.slice(key.length - nameOf(key).length));
+    const names = declaredKeys.map(({ key }) => textOf(nameOf(key)));
     for (const { place, name: unstorable } of scope?.unstorable ?? []) names.splice(place, 0, textOf(unstorable));
     interpreter.setGlobal('KEYS', new LuaTable(names));
     interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
@@ -446,7 +484,22 @@ export class ScriptRunner implements ScriptEngine {
    * @throws Stopped
    */
   private maybeGiveUp(name: Uint8Array): void {
-    if (!isTimeSliced(this.table.get(textOf(name).toLowerCase()))) return;
+    if (isTimeSliced(this.table.get(textOf(name).toLowerCase()))) this.restartTimeSliced();
+  }
+
+  /**
+   * Only a time-sliced script reads a large string: one runs at a time, and its reply may be large.
+   * @throws Stopped
+   */
+  private admitsLargeString(bytes: number): boolean {
+    if (this.largeBytes + bytes > LIMITS.maxScriptLargeStringBytes) return false;
+    if (!this.isLong) this.restartTimeSliced();
+    this.largeBytes += bytes;
+    this.interpreter.machine.allow(DELIVERY_COPIES * bytes);
+    return true;
+  }
+
+  private restartTimeSliced(): never {
     this.longestReply = Math.max(this.longestReply, MANY_ITEMS);
     throw new Stopped('time');
   }
@@ -461,7 +514,7 @@ export class ScriptRunner implements ScriptEngine {
   }
 }
 
-/** Returns whether a command has a non-atomic or time-sliced fallback, matching collections/collection-command.ts. */
+/** Returns whether a command has a non-atomic or time-sliced fallback, matching exec/run-command.ts. */
 function canBeTimeSliced(table: ReadonlyMap<string, Command>, [name]: readonly Uint8Array[]): boolean {
   const command = table.get(textOf(name ?? EMPTY_BYTES));
   return usesScatterGather(command) || isTimeSliced(command);

@@ -2,24 +2,24 @@
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { DEFAULT_USER } from '../../cluster/users/users.js';
+import type { Subject } from '../../links/pubsub/channels.js';
+import type { PubSub } from '../../links/pubsub/pubsub.js';
 import type { AuthContext } from '../../service/access.js';
 import type { NumberedPage } from '../../service/numbered-scan.js';
-import { OrderedRequests } from '../exec/ordered-requests.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/waits.js';
 import { keyIn, nameOf } from '../../store/databases.js';
 import type { ScriptEngine } from '../../store/scripts.js';
-import type { PubSub } from '../../links/pubsub/pubsub.js';
+import type { Tunings } from '../commands/tunings.js';
 import type { CommandFacts } from '../exec/command-facts.js';
-import { ITEMS_A_PIECE } from '../exec/pacing.js';
+import { OrderedRequests } from '../exec/ordered-requests.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import type { WatchedKey } from '../scripts/program.js';
 import type { ScriptTexts } from '../scripts/script-texts.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
-import type { Subject } from '../../links/pubsub/channels.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
-import type { Tunings } from '../commands/tunings.js';
 
 /** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
 export const HUNG_UP: Reply = { type: 'no-array' };

@@ -11,17 +11,16 @@ import { copyInto } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { readSocket, type SocketReader } from '../../links/socket-reads.js';
+import { enqueue } from '../commands/transaction-commands.js';
 import { type Command, CommandError, mustBeBarrier } from '../exec/command.js';
 import { comesTooEarly, findCommand, onceCaughtUp } from '../exec/find-command.js';
-import type { Holder, InputMemory } from './input-memory.js';
 import { inDatabase, inDatabasePaced } from '../exec/key-arguments.js';
-import { isLongList, writtenInPieces } from '../resp/large-replies.js';
+import { Pace } from '../exec/pacing.js';
+import { runCommand, startCommand } from '../exec/run-command.js';
 import { failureReply, isClusterFailure } from '../resp/error-replies.js';
-import { ITEMS_A_PIECE, Pace, type Paced } from '../exec/pacing.js';
-import { type Batch, ReplySlot } from './reply-slot.js';
-import { runByPlan } from '../exec/planned-command.js';
-import { HUNG_UP, type RedisClient } from './redis-client.js';
+import { isLongList, writtenInPieces } from '../resp/large-replies.js';
 import {
   errorReply,
   errorWord,
@@ -36,7 +35,9 @@ import {
 } from '../resp/replies.js';
 import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request-parser.js';
 import { Tracking } from '../tracking/tracking.js';
-import { enqueue } from '../commands/transaction-commands.js';
+import type { Holder, InputMemory } from './input-memory.js';
+import { HUNG_UP, type RedisClient } from './redis-client.js';
+import { type Batch, ReplySlot } from './reply-slot.js';
 
 /** The state that a node's connections share. */
 export interface SharedByConnections {
@@ -348,7 +349,11 @@ export class RedisConnection implements Holder, SocketReader {
     const reply =
       args.length > ITEMS_A_PIECE
         ? this.runLong(place, command, inDatabasePaced(database, command, args.slice(1)))
-        : this.runOrQueue(place, command, inDatabase(database, command, args.slice(1)));
+        : this.runOrQueue(
+            place,
+            command,
+            database === 0 ? args.slice(1) : inDatabase(database, command, args.slice(1)),
+          );
     if (reply === undefined) return;
     if (reply instanceof Promise) {
       reply.then(
@@ -364,7 +369,7 @@ export class RedisConnection implements Holder, SocketReader {
    */
   onReply(place: ReplySlot, reply: Reply): void {
     if (isLarge(reply)) return this.putTogether(place, reply.inPieces());
-    if (isLongList(reply)) {
+    if (Array.isArray(reply) && isLongList(reply)) {
       return this.putTogether(place, writtenInPieces(reply, place.isBarrier ? this.client.protocol : place.protocol));
     }
     const hasFailed = isError(reply);
@@ -429,25 +434,19 @@ export class RedisConnection implements Holder, SocketReader {
     if (tracking instanceof Tracking) place.onSent = tracking.onCommand(command, args);
     if (transaction !== undefined && !NOT_QUEUED.has(command.name))
       return enqueue(node, transaction, { command, args });
-    if (comesTooEarly(this.client, command)) return onceCaughtUp(this.client, () => this.run(command, args));
-    if (command.run !== undefined || args.length > ITEMS_A_PIECE) return this.run(command, args);
+    if (comesTooEarly(this.client, command)) return onceCaughtUp(this.client, command, () => this.run(command, args));
     try {
-      place.plan = command.plan?.(args);
+      const request = command.fastPath?.requestOf(args);
+      if (request !== undefined && requests.tryAskPlain(request, place)) return undefined;
+      return startCommand(this.client, command, args, place);
     } catch (error) {
       return this.failure(command, error);
     }
-    const { plan } = place;
-    const request = plan?.requests[0];
-    if (plan === undefined || request === undefined || plan.requests.length > 1) return this.run(command, args);
-    requests.ask(request, place);
-    return undefined;
   }
 
   private run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     try {
-      return command.run === undefined
-        ? runByPlan(this.client.requests, command, args)
-        : command.run(this.client, args);
+      return runCommand(this.client, command, args);
     } catch (error) {
       return this.failure(command, error);
     }

@@ -5,16 +5,16 @@
 import { fromLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { arg, CommandError, integer, syntaxError, word } from '../exec/command.js';
-import type { RedisClient } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 import { Tracking, type TrackingOptions } from './tracking.js';
 
 /** @param args The arguments after ON. */
 export async function beginTracking(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const { service, pubSub } = client.node;
   const options = together(trackingOf(client)?.options, optionsIn(client, args));
-  await Promise.all([service.untilDatabases(), service.access.untilKnown()]);
-  if (!service.hasDatabases) {
+  await Promise.all([service.untilFeature('keyTracking'), service.access.untilKnown()]);
+  if (!service.features.keyTracking) {
     throw new CommandError(
       'ERR tracking needs release 0.3.0 on all nodes: dcache cluster status lists the older nodes',
     );

@@ -12,8 +12,8 @@ import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import { nameOf } from '../../store/databases.js';
 import type { Command } from '../exec/command.js';
 import { keysAmong } from '../exec/key-arguments.js';
-import type { RedisClient } from '../server/redis-client.js';
 import { isError, type Reply, writtenReply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 export interface TrackingOptions {
   readonly mode: 'default' | 'bcast' | 'optin' | 'optout';
@@ -149,7 +149,7 @@ export class Tracking implements Tracker {
     if (awaited.length === 0) return;
     const [key = ''] = named;
     const untilKnown = (): Promise<unknown> => Promise.all(awaited);
-    void (named.size === 1 ? requests.change(fromLatin1(key), untilKnown) : requests.alone(untilKnown));
+    void (named.size === 1 ? requests.change(fromLatin1(key), 'read', untilKnown) : requests.alone(untilKnown));
   }
 
   private mayKnow(key: Uint8Array): boolean {

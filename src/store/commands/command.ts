@@ -6,6 +6,8 @@
 import { assert } from '../../base/assert.js';
 import type { ByteReader } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
+import type { Collection } from '../collection.js';
+import type { HashDraft } from '../hashes/hash-draft.js';
 import type {
   KeyReply,
   KeyRequest,
@@ -16,11 +18,9 @@ import type {
   Rejection,
   WriteReply,
 } from '../requests.js';
-import type { Collection } from '../collection.js';
-import type { HashDraft } from '../hashes/hash-draft.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import type { FragmentRun } from '../segments/values.js';
 import type { StoredEntry } from '../segments/stored-entry.js';
+import type { FragmentRun } from '../segments/values.js';
 import type { Present } from './write-options.js';
 
 /** The writes that may be part of a transaction. */
@@ -75,7 +75,7 @@ export interface KeyCommand<Request extends KvRequest> extends LoggedCommand<Req
  * returns a rejection and changes no value.
  */
 export interface WriteCommand<Request extends KeyWrite> extends LoggedCommand<Request> {
-  decide(keys: Keyspace, request: Request): WriteReply;
+  decide(keys: StoreKeys, request: Request): WriteReply;
 }
 
 export interface ReadCommand<Request extends ReadRequest> extends Command<Request> {
@@ -83,7 +83,7 @@ export interface ReadCommand<Request extends ReadRequest> extends Command<Reques
    * Executes the read. The caller owns everything in the reply.
    * @param nowMs The time from which the remaining TTL is computed. The store's clock decides which keys exist.
    */
-  decide(keys: Keyspace, request: Request, nowMs: number): ReadReply;
+  decide(keys: StoreKeys, request: Request, nowMs: number): ReadReply;
 }
 
 export type KeyWriteCommand<Type extends SingleWrite> = KeyCommand<RequestOf<Type>> & WriteCommand<RequestOf<Type>>;
@@ -121,7 +121,7 @@ export interface ValueKeys {
 }
 
 /** The state that any command reads and changes (kv-decisions.ts). */
-export interface Keyspace extends ValueKeys {
+export interface StoreKeys extends ValueKeys {
   /** The current store. */
   readonly segments: SegmentStore;
   /** Records that a get has found the value that `segments.entry` describes. */

@@ -8,7 +8,7 @@ import type { KeyWrite, KvRequest, WriteReply, WriteRequest } from '../requests.
 import {
   byKind,
   type Command,
-  type Keyspace,
+  type StoreKeys,
   type LoggedCommand,
   type RequestOf,
   type WriteCommand,
@@ -44,7 +44,7 @@ export function isOfVersion2(request: KvRequest): boolean {
 }
 
 /** Executes a write. Throws a DcacheError if there is no memory for it, or the key is too long for the store. */
-export function decideWrite(keys: Keyspace, write: KeyWrite): WriteReply {
+export function decideWrite(keys: StoreKeys, write: KeyWrite): WriteReply {
   // Most writes are sets: by name they need no look-up.
   if (write.type === 'set') return set.decide(keys, write);
   const command: WriteCommand<KeyWrite> = DECIDED[write.type];

@@ -3,6 +3,11 @@
  * appear in the log only as parts of transactions.
  */
 import { LIMITS } from '../../base/limits.js';
+import { SCAN_END } from '../hashes/buckets.js';
+import { bucketsFor, encodeAny, encodePage, encodeValues } from '../hashes/hash-answers.js';
+import { decodeFieldQuery, encodeFieldQuery } from '../hashes/hash-codec.js';
+import { HashDraft } from '../hashes/hash-draft.js';
+import type { StoredHash } from '../hashes/hash-store.js';
 import {
   type ByteRange,
   checkKey,
@@ -12,11 +17,6 @@ import {
   rejected,
   wrongType,
 } from '../requests.js';
-import { SCAN_END } from '../hashes/buckets.js';
-import { bucketsFor, encodeAny, encodePage, encodeValues } from '../hashes/hash-answers.js';
-import { decodeFieldQuery, encodeFieldQuery } from '../hashes/hash-codec.js';
-import { HashDraft } from '../hashes/hash-draft.js';
-import type { StoredHash } from '../hashes/hash-store.js';
 import type { KeyReadCommand } from './command.js';
 import { timeLeftMs, wallExpiry } from './write-options.js';
 
@@ -108,7 +108,7 @@ export const inspect = {
   isOfVersion2: () => false,
   writtenBytes: () => 0,
   answeredBytes: () => 0,
-  decide(keys, { key }, nowMs) {
+  decide(keys, { key, opens }, nowMs) {
     const present = keys.find(key);
     if (present === undefined) return NOT_FOUND;
     const { version } = present;
@@ -118,7 +118,11 @@ export const inspect = {
     // Written out: scripts ask this of every key, and objects that are spread are slow.
     const [type, found] = ['inspect', true] as const;
     if (collection === undefined) return { type, found, version, valueBytes, ttlMs, expiresAtMs };
-    const { fieldCount } = keys.segments.hashes.found(key);
+    if (opens === true) keys.onHit();
+    const reader = keys.segments.hashes.found(key);
+    const { fieldCount } = reader;
+    if (opens === true)
+      return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of: collection, reader };
     if (collection === 'hash') return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount };
     return { type, found, version, valueBytes, ttlMs, expiresAtMs, fieldCount, of: collection };
   },

@@ -7,11 +7,11 @@ import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { BucketMissing, type HashDraft, stepsFor } from '../hashes/hash-draft.js';
 import { decodeHashHead } from '../hashes/hash-head.js';
 import { bucketBytesFor, type HashCost, NO_COST } from '../hashes/hash-store.js';
-import { RECORD_BUCKET, RECORD_HASH_HEAD, recordBytes } from '../segments/record.js';
 import type { HashChange, KeyReply, KeyRequest } from '../requests.js';
+import { RECORD_BUCKET, RECORD_HASH_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { applyChange, changedBytes } from './change-hash.js';
-import type { Keyspace } from './command.js';
+import type { StoreKeys } from './command.js';
 
 type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
 
@@ -40,7 +40,7 @@ const isRun = (
 ): part is readonly [ChangeHash, ...ChangeHash[]] => Array.isArray(part);
 
 /** Executes requests whose cost is known to be within the limits. */
-export function executeAll(keys: Keyspace, requests: readonly KeyRequest[]): readonly KeyReply[] {
+export function executeAll(keys: StoreKeys, requests: readonly KeyRequest[]): readonly KeyReply[] {
   const replies: KeyReply[] = [];
   for (const part of runsOf(requests)) {
     if (!isRun(part)) replies.push(keys.part(part));
@@ -53,7 +53,7 @@ export function executeAll(keys: Keyspace, requests: readonly KeyRequest[]): rea
 /** Signals that the hash is deleted between two changes, and its TTL with it. */
 class EndsBetween extends Error {}
 
-function changeTogether(keys: Keyspace, run: readonly [ChangeHash, ...ChangeHash[]]): readonly KeyReply[] {
+function changeTogether(keys: StoreKeys, run: readonly [ChangeHash, ...ChangeHash[]]): readonly KeyReply[] {
   try {
     return writeOnce(keys, run);
   } catch (error) {
@@ -62,7 +62,7 @@ function changeTogether(keys: Keyspace, run: readonly [ChangeHash, ...ChangeHash
   }
 }
 
-function writeOnce(keys: Keyspace, run: readonly [ChangeHash, ...ChangeHash[]]): readonly KeyReply[] {
+function writeOnce(keys: StoreKeys, run: readonly [ChangeHash, ...ChangeHash[]]): readonly KeyReply[] {
   const changes = run.map(({ change }) => change);
   const reply = keys.attempt(() => {
     const { result, version } = keys.editHash(

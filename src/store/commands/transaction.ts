@@ -7,7 +7,6 @@ import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { RECORD_VALUE, recordBytes } from '../segments/record.js';
 import {
   checkKey,
   checkWhole,
@@ -18,7 +17,8 @@ import {
   requestBytes,
   type SeenKey,
 } from '../requests.js';
-import type { Keyspace, RequestOf, WriteCommand } from './command.js';
+import { RECORD_VALUE, recordBytes } from '../segments/record.js';
+import type { StoreKeys, RequestOf, WriteCommand } from './command.js';
 import { executeAll, costOfRuns } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
 import { type Present, wallExpiry } from './write-options.js';
@@ -183,7 +183,7 @@ function tooMuch(what: string): Rejection {
 }
 
 /** Returns the bytes of hash fields that a request returns, based on the state before the transaction. */
-function fieldsAnswered(keys: Keyspace, request: KeyRequest): number {
+function fieldsAnswered(keys: StoreKeys, request: KeyRequest): number {
   if (request.type !== 'get' || request.hash === undefined) return 0;
   if (request.hash.type === 'all' || request.hash.type === 'any') return 0;
   const reply = keys.part(request);

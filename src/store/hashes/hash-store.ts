@@ -9,10 +9,12 @@ import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber } from '../collection.js';
+import type { MemoryCap } from '../reclaim/memory-cap.js';
+import type { SpaceAllocator } from '../reclaim/space-allocator.js';
+import type { FieldReader } from '../requests.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import type { Location, SegmentLayout } from '../segments/layout.js';
 import type { LocationCommands } from '../segments/location-commands.js';
-import type { MemoryCap } from '../reclaim/memory-cap.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import {
@@ -23,7 +25,6 @@ import {
   RecordRefs,
   RecordView,
 } from '../segments/record.js';
-import type { SpaceAllocator } from '../reclaim/space-allocator.js';
 import type { Values } from '../segments/values.js';
 import {
   BucketRecords,
@@ -34,6 +35,7 @@ import {
   pieceCountIn,
   SIGNPOST,
 } from './bucket-records.js';
+import { bucketOf } from './buckets.js';
 import { FieldCursor } from './fields.js';
 import { type BucketSource, type HashCounts, HashDraft, SMALL_BUCKETS, weightOf } from './hash-draft.js';
 import { decodeHashHead, encodeHashHead, type HashHead, NO_PIECES } from './hash-head.js';
@@ -58,7 +60,7 @@ function pieceBytesFor({ fragmentAboveBytes }: SegmentLayout, key: Uint8Array): 
 }
 
 /** A stored hash. It is valid until the next change to the store. */
-export class StoredHash implements BucketSource, HashCounts {
+export class StoredHash implements BucketSource, HashCounts, FieldReader {
   readonly version: number;
   /** The expiry time, or 0 if the hash never expires. */
   readonly expiresAtMs: number;
@@ -107,6 +109,22 @@ export class StoredHash implements BucketSource, HashCounts {
 
   tagOf(name: Uint8Array): number {
     return this.partition.hash.keyTag(name, 0, name.length);
+  }
+
+  field(name: Uint8Array): Uint8Array | null | undefined {
+    const fields = this.records === undefined ? this.fields : this.readIntact(bucketOf(this.tagOf(name), this.buckets));
+    if (fields === undefined) return undefined;
+    const cursor = new FieldCursor(fields);
+    return cursor.find(name) ? cursor.value : null;
+  }
+
+  /** Works like `isReadable` followed by `read`, with one lookup for the usual bucket of one record. */
+  private readIntact(bucket: number): Uint8Array | undefined {
+    const { partition, records, head } = this;
+    const location = records?.find(numberOf(bucket)) ?? 0;
+    if (location === 0 || !partition.isReadable(location)) return undefined;
+    if (pieceCountIn(partition.found) === 0 && head?.pieces.has(bucket) !== true) return partition.found.value();
+    return this.isReadable(bucket) ? this.read(bucket) : undefined;
   }
 
   /** Returns whether the bucket is local and intact. Damaged data is dropped (PartitionStore.isReadable). */

@@ -3,12 +3,13 @@
  * ones. A field is written once however often it changes, and other fields are never read.
  */
 import { assert } from '../../base/assert.js';
-import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import type { Collection } from '../collection.js';
 import type { ChangedFields } from '../commands/change-hash.js';
 import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields.js';
 import { encodeAny, encodeValues, pageIn, pageOf, valuesIn } from '../hashes/hash-answers.js';
-import type { HashChange, FieldQuery, OpenCollectionCache } from '../requests.js';
+import type { OpenCollection } from '../keyspace.js';
+import type { FieldQuery, FieldReader, HashChange } from '../requests.js';
 
 /** A collection as it is stored. */
 export interface StoredFields {
@@ -16,17 +17,28 @@ export interface StoredFields {
   readonly fieldCount: number;
   readonly valueBytes: number;
   readonly expiresAtMs: number;
+  /** Undefined if the store may change while the overlay is in use. */
+  readonly reader: FieldReader | undefined;
   answer(question: FieldQuery): Uint8Array | null;
 }
 
-interface KnownField {
+export interface KnownField {
   readonly name: Uint8Array;
   /** Undefined if the field does not exist. */
   readonly stored: Uint8Array | undefined;
   value: Uint8Array | undefined;
 }
 
-export class OverlayFields implements ChangedFields, OpenCollectionCache {
+const SLAB = new ByteSlab();
+
+/** An overlay's values may become part of its writes, which must not be views into the store. */
+function copyOf(view: Uint8Array): Uint8Array {
+  const copy = SLAB.take(view.length);
+  copy.set(view);
+  return copy;
+}
+
+export class OverlayFields implements ChangedFields {
   readonly of: Collection;
   /** The stored collection, or undefined if the collection was created in the overlay. */
   readonly stored: StoredFields | undefined;
@@ -34,7 +46,8 @@ export class OverlayFields implements ChangedFields, OpenCollectionCache {
   valueBytes: number;
   /** The number of times that a field was set or removed. */
   changeCount = 0;
-  opened: unknown;
+  /** The decoded form that the last command left, which is valid while the fields change only through it. */
+  opened: OpenCollection | undefined;
   /** The fields by name in Latin-1. New fields are in insertion order. */
   private readonly known = new Map<string, KnownField>();
 
@@ -67,7 +80,7 @@ export class OverlayFields implements ChangedFields, OpenCollectionCache {
 
   /** Prefetches the fields that are not known yet, with one query. */
   readAhead(names: readonly Uint8Array[]): void {
-    if (names.length > 1 && this.stored !== undefined)
+    if (names.length > 1 && this.stored !== undefined && this.stored.reader === undefined)
       this.read(names.filter((name) => !this.known.has(toLatin1(name))));
   }
 
@@ -126,7 +139,10 @@ export class OverlayFields implements ChangedFields, OpenCollectionCache {
   }
 
   private changed(): readonly KnownField[] {
-    return this.changeCount === 0 ? [] : [...this.known.values()].filter(({ value, stored }) => value !== stored);
+    const changed: KnownField[] = [];
+    if (this.changeCount > 0)
+      for (const field of this.known.values()) if (field.value !== field.stored) changed.push(field);
+    return changed;
   }
 
   private asTheyAre(stored: readonly Field[]): Field[] {
@@ -138,7 +154,7 @@ export class OverlayFields implements ChangedFields, OpenCollectionCache {
     return fields;
   }
 
-  private put(field: KnownField, value: Uint8Array | undefined): void {
+  put(field: KnownField, value: Uint8Array | undefined): void {
     const { name, value: old } = field;
     this.fieldCount += (value ? 1 : 0) - (old ? 1 : 0);
     this.valueBytes += (value ? fieldBytes({ name, value }) : 0) - (old ? fieldBytes({ name, value: old }) : 0);
@@ -146,8 +162,18 @@ export class OverlayFields implements ChangedFields, OpenCollectionCache {
     field.value = value;
   }
 
-  private fieldOf(text: string, name: Uint8Array): KnownField {
-    const field = this.known.get(text) ?? this.read([name])[0];
+  /** @param text The name in Latin-1. */
+  fieldOf(text: string, bytes?: Uint8Array): KnownField {
+    let field = this.known.get(text);
+    if (field !== undefined) return field;
+    const name = bytes ?? fromLatin1(text);
+    const found = this.stored === undefined ? null : this.stored.reader?.field(name);
+    // A query finds out why a bucket is not readable, and has it rebuilt.
+    if (found === undefined) [field] = this.read([name]);
+    else {
+      const value = found === null ? undefined : copyOf(found);
+      this.known.set(text, (field = { name, stored: value, value }));
+    }
     assert(field !== undefined, 'each name is answered');
     return field;
   }

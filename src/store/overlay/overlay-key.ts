@@ -7,6 +7,7 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ValueKeys } from '../commands/command.js';
+import { partOf } from '../commands/get.js';
 import type { Present } from '../commands/write-options.js';
 import { nameOf } from '../databases.js';
 import {
@@ -24,6 +25,14 @@ import { OverlayFields } from './overlay-fields.js';
 
 /** Reads the current state of a stored key. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
+
+/** The command that is running on an overlay. */
+export interface KeyListener {
+  onCreated(key: Uint8Array): void;
+  onDeleted(key: Uint8Array): void;
+  /** Returns whether a string above `LIMITS.maxTransactionBytes` may be read whole. It may throw to abort the program. */
+  admitsLargeString(bytes: number): boolean;
+}
 
 export class OverlayKey implements ValueKeys {
   readonly seen: SeenKey;
@@ -52,18 +61,21 @@ export class OverlayKey implements ValueKeys {
    */
   private earlier: KeyRequest[] | undefined;
   private readonly read: ReadKey;
+  private readonly overlay: { readonly listener: KeyListener | undefined };
 
-  constructor(key: Uint8Array, read: ReadKey, timeMs: number) {
+  /** @param isStoreStill Whether the store stays unchanged for as long as the key is used. */
+  constructor(overlay: OverlayKey['overlay'], key: Uint8Array, read: ReadKey, timeMs: number, isStoreStill = true) {
+    this.overlay = overlay;
     this.read = read;
     this.timeMs = timeMs;
-    const found = read({ type: 'inspect', key });
+    const found = read({ type: 'inspect', key, opens: isStoreStill });
     // What is over by now is removed before a transaction looks at it.
     this.isOver = found.type === 'inspect' && found.found && (found.expiresAtMs ?? Infinity) <= timeMs;
     if (found.type !== 'inspect' || !found.found || this.isOver) {
       this.seen = { key, version: 0, expiresAtMs: null };
       return;
     }
-    const { version, valueBytes, fieldCount, of = 'hash' } = found;
+    const { version, valueBytes, fieldCount, of = 'hash', reader } = found;
     const expiresAtMs = found.expiresAtMs ?? Infinity;
     this.seen = { key, version, expiresAtMs: found.expiresAtMs };
     this.expiresAtMs = expiresAtMs;
@@ -75,6 +87,7 @@ export class OverlayKey implements ValueKeys {
             fieldCount,
             valueBytes,
             expiresAtMs,
+            reader,
             answer: (hash) => this.ask({ type: 'get', key, hash }),
           });
   }
@@ -110,11 +123,21 @@ export class OverlayKey implements ValueKeys {
   /** Returns the value of a string. Its bytes must not be modified. */
   value(): Uint8Array {
     if (typeof this.content === 'number') {
-      this.checkSize();
+      if (this.content > LIMITS.maxTransactionBytes && this.overlay.listener?.admitsLargeString(this.content) !== true)
+        this.checkSize();
       this.content = this.ask({ type: 'get', key: this.seen.key }) ?? EMPTY_BYTES;
     }
     assert(this.content instanceof Uint8Array, 'a string has been found');
     return this.content;
+  }
+
+  /** Returns a range of a string. A short range of a large string is read without the rest. */
+  range(range: NonNullable<GetRequest['range']>): Uint8Array {
+    const { content, valueBytes } = this;
+    const [from, end] = partOf(valueBytes, range);
+    const most = LIMITS.maxTransactionBytes;
+    if (typeof content !== 'number' || valueBytes <= most || end - from > most) return this.value().subarray(from, end);
+    return this.ask({ type: 'get', key: this.seen.key, range }) ?? EMPTY_BYTES;
   }
 
   part(from: number, end: number): Uint8Array {
@@ -133,7 +156,9 @@ export class OverlayKey implements ValueKeys {
     const most = LIMITS.maxTransactionBytes;
     if (this.valueBytes <= most) return;
     const told = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
-    throw new DcacheError('VALUE_TOO_LARGE', `${told}, and scripts are limited to values of ${most}`);
+    const limit =
+      this.fields === undefined ? `${LIMITS.maxScriptLargeStringBytes} bytes of large strings` : `values of ${most}`;
+    throw new DcacheError('VALUE_TOO_LARGE', `${told}, and scripts are limited to ${limit}`);
   }
 
   /** Returns the key's state. A value written in the overlay has no version of its own yet. */
@@ -148,6 +173,7 @@ export class OverlayKey implements ValueKeys {
 
   put(key: Uint8Array, content: Uint8Array | OverlayFields, expiresAtMs: number): number {
     checkKey(key);
+    if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
     this.content = content;
     this.expiresAtMs = expiresAtMs;
     this.isReplaced = true;
@@ -156,6 +182,7 @@ export class OverlayKey implements ValueKeys {
 
   delete(): boolean {
     if (this.content === undefined) return false;
+    this.overlay.listener?.onDeleted(this.seen.key);
     this.content = undefined;
     this.expiresAtMs = Infinity;
     this.isReplaced = true;

@@ -3,17 +3,16 @@
  * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
  * effect on keys that are still as they were seen. Each field is written once.
  */
-import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
+import type { Collection } from '../collection.js';
 import { applyChange, namesOf } from '../commands/change-hash.js';
 import type { RequestOf, ValueWriteCommand } from '../commands/command.js';
-import { partOf } from '../commands/get.js';
 import { VALUE_WRITES } from '../commands/key-commands.js';
 import { timeLeftMs } from '../commands/write-options.js';
-import { OverlayFields } from './overlay-fields.js';
-import { OverlayKey, type ReadKey } from './overlay-key.js';
 import { encodeAny } from '../hashes/hash-answers.js';
+import type { CollectionFields, OpenCollection } from '../keyspace.js';
 import {
   type GetRequest,
   type HashChange,
@@ -23,15 +22,24 @@ import {
   rejected,
   type SeenKey,
   wrongType,
+  wrongTypeError,
 } from '../requests.js';
+import { type CollectionHost, OverlayCollection } from './overlay-collection.js';
+import { OverlayFields } from './overlay-fields.js';
+import { type KeyListener, OverlayKey, type ReadKey } from './overlay-key.js';
 
-export type { ReadKey };
+export type { KeyListener, ReadKey };
 
 type ValueWrite = keyof typeof VALUE_WRITES;
 
 const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
 
-export class TransactionOverlay {
+export class TransactionOverlay implements CollectionHost {
+  /** Is charged for each field of an open collection that is read or written. */
+  meter: { onBytes(bytes: number, fields: number): void } | undefined;
+  listener: KeyListener | undefined;
+  /** The collections that the running command has changed. */
+  private unsaved: OverlayCollection[] = [];
   private keys = new Map<string, OverlayKey>();
   /** The most recently requested key. A command requests its key several times with the same bytes. */
   private last: { readonly key: Uint8Array; readonly drafted: OverlayKey } | undefined;
@@ -55,6 +63,7 @@ export class TransactionOverlay {
     this.keys = new Map();
     this.last = undefined;
     this.renames = [];
+    this.unsaved = [];
     this.foundKeys = 0;
     this.read = read;
     this.nowMs = nowMs;
@@ -84,6 +93,39 @@ export class TransactionOverlay {
       default:
         return this.write(key, request);
     }
+  }
+
+  /** See `Keyspace`. Queue scripts keep returning to the same few collections, so the decoded form is reused. */
+  open<Open extends OpenCollection>(
+    name: Uint8Array,
+    of: Collection,
+    decode: (fields: CollectionFields) => Open,
+  ): Open {
+    const key = this.keyOf(name);
+    if (key.content !== undefined && key.fields?.of !== of) throw wrongTypeError(key.fields?.of);
+    const fields = key.fields ?? new OverlayFields(of);
+    // A collection keeps its kind, so the same function has decoded it.
+    if (fields.opened?.isReusable === true) return fields.opened as Open;
+    return (fields.opened = decode(new OverlayCollection(this, key, fields)));
+  }
+
+  onField(bytes: number): void {
+    this.meter?.onBytes(bytes, 1);
+  }
+
+  onUnsaved(collection: OverlayCollection): void {
+    this.unsaved.push(collection);
+  }
+
+  onSaved(key: OverlayKey, fields: OverlayFields): void {
+    key.beginWrite(this.script);
+    if (fields.fieldCount === 0) key.delete();
+    else if (key.content === undefined) key.put(key.seen.key, fields, Infinity);
+  }
+
+  /** Undoes the changes to open collections that the last command has not saved. */
+  endCommand(): void {
+    for (let last = this.unsaved.pop(); last !== undefined; last = this.unsaved.pop()) last.dropUnsaved();
   }
 
   /** The keys that have been accessed, in their original state. */
@@ -172,8 +214,8 @@ export class TransactionOverlay {
     let drafted = this.keys.get(name);
     if (drafted === undefined) {
       // It is always missing, so nothing depends on it and nothing is written to it.
-      if (!isStorableKey(key)) return new OverlayKey(key, READ_NOTHING, this.nowMs);
-      drafted = new OverlayKey(key, this.read, this.nowMs);
+      if (!isStorableKey(key)) return new OverlayKey(this, key, READ_NOTHING, this.nowMs);
+      drafted = new OverlayKey(this, key, this.read, this.nowMs, this.absent === undefined);
       this.keys.set(name, drafted);
       if (drafted.content !== undefined) this.foundKeys++;
     }
@@ -199,18 +241,11 @@ export class TransactionOverlay {
     if (content === undefined) return { type: 'get', value: null, version: 0 };
     if (hash?.type !== 'any' && fields?.of !== (hash && (hash.of ?? 'hash'))) return wrongType(fields?.of);
     if (fields !== undefined && hash !== undefined) {
-      if (hash.type === 'fields' && hash.names.length === 0)
-        return { type: 'get', value: EMPTY_BYTES, version, openCollections: fields };
       if (hash.type === 'all' || hash.type === 'any') key.checkSize();
       return { type: 'get', value: fields.answer(hash), version };
     }
-    const value = key.value();
-    if (hash !== undefined) return { type: 'get', value: encodeAny(undefined, value), version };
-    return {
-      type: 'get',
-      value: range === undefined ? value : value.subarray(...partOf(value.length, range)),
-      version,
-    };
+    if (hash !== undefined) return { type: 'get', value: encodeAny(undefined, key.value()), version };
+    return { type: 'get', value: range === undefined ? key.value() : key.range(range), version };
   }
 
   private write(key: OverlayKey, request: RequestOf<ValueWrite>): KeyReply {
@@ -232,11 +267,11 @@ export class TransactionOverlay {
     const fields = key.fields ?? new OverlayFields(of);
     if (fields.stored !== undefined) fields.readAhead(namesOf(change));
     const result = applyChange(fields, change);
-    if (fields.fieldCount === 0) key.delete();
-    else if (key.content === undefined) key.put(key.seen.key, fields, Infinity);
-    return 'type' in result
-      ? result
-      : { type: 'change-hash', count: result.count, value: result.value, version: key.seen.version };
+    fields.opened = undefined;
+    this.onSaved(key, fields);
+    // Version 0 means that the collection is gone, so a new one must not have it.
+    const version = fields.fieldCount === 0 ? 0 : Math.max(1, key.seen.version);
+    return 'type' in result ? result : { type: 'change-hash', count: result.count, value: result.value, version };
   }
 
   private rename(from: OverlayKey, to: OverlayKey): KeyReply {
@@ -250,6 +285,8 @@ export class TransactionOverlay {
       from.checkSize();
       fields = fields.copy();
     }
+    // The decoded form writes to the old key.
+    fields.opened = undefined;
     const { expiresAtMs } = from;
     from.beginWrite(this.script);
     from.delete();

@@ -31,9 +31,16 @@ export function decodeHeadValue(view: RecordView): HeadValue {
   const { bytes, keyEnd } = view;
   return {
     version: read48(bytes, keyEnd),
-    count: new DataView(bytes.buffer, bytes.byteOffset + keyEnd + 6, 4).getUint32(0, true),
+    count: read32(bytes, keyEnd + 6),
     valueBytes: read48(bytes, keyEnd + 10),
   };
+}
+
+/** Every access to a large collection decodes its head, and a DataView would cost more than the rest. */
+function read32(bytes: Uint8Array, at: number): number {
+  return (
+    ((bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24)) >>> 0
+  );
 }
 
 /**

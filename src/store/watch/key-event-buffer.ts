@@ -4,12 +4,12 @@
  * caused them is committed, and only the node that decided that entry publishes them. Each event is therefore published
  * at most once, and never for a change that a later primary lacks (docs/internals/replication.md, I25).
  */
-import { copyBytes } from '../../base/bytes.js';
-import type { RemoveReason } from '../segments/location-commands.js';
+import { copyBytes, toLatin1 } from '../../base/bytes.js';
 import type { KeyEvent, KvReply, KvRequest } from '../requests.js';
+import type { RemoveReason } from '../segments/location-commands.js';
+import { areOver, NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 import { eventsOf } from './key-events.js';
 import type { KeyWatch } from './key-watch.js';
-import { areOver, NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 
 /**
  * The cached copies that clients hold of a store's keys, where replies wait for their invalidation, as in ecc mode
@@ -32,6 +32,9 @@ interface Decided {
   readonly recalls: readonly Invalidation[];
 }
 
+/** The events after which their key does not exist. */
+const ENDINGS: ReadonlySet<string> = new Set(['del', 'expired', 'rename_from', 'move_from']);
+
 export class KeyEventBuffer {
   readonly watch: KeyWatch;
   private readonly copies: KeptCopies | undefined;
@@ -39,6 +42,13 @@ export class KeyEventBuffer {
   private fresh: KeyEvent[] = [];
   /** The decided events in ascending index order. */
   private readonly decided: Decided[] = [];
+  /**
+   * Whether each key that the latest entry changed, in Latin-1, exists before the next write that `onWrite` reports. The
+   * store makes all changes of an entry before the first write is reported.
+   */
+  private readonly exists = new Map<string, boolean>();
+  /** Whether that entry has been logged, so that further changes belong to the next one. */
+  private isLogged = false;
 
   constructor(watch: KeyWatch, copies?: KeptCopies) {
     this.watch = watch;
@@ -59,13 +69,14 @@ export class KeyEventBuffer {
   onPut(key: Uint8Array, isNew: boolean): void {
     if (!this.isWanted) return;
     this.onChanged(key);
-    if (isNew) this.note({ of: 'n', name: 'new', key });
+    this.observe(key, !isNew);
   }
 
   onEnded(key: Uint8Array, reason: RemoveReason): void {
     this.onChanged(key);
     if (reason === 'expire') this.note({ of: 'x', name: 'expired', key });
     else if (reason === 'evict') this.note({ of: 'e', name: 'evicted', key });
+    else this.observe(key, true);
   }
 
   /** Reports that a request has been executed or refused. */
@@ -73,11 +84,25 @@ export class KeyEventBuffer {
     if (!this.watch.wantsEvents) return;
     const isDone = reply.type === 'transaction' && reply.replies !== null;
     const ofScript = isDone && request.type === 'transaction' ? request.events : undefined;
-    for (const event of ofScript ?? eventsOf(request, reply, nowMs)) this.note(event);
+    const events = ofScript ?? eventsOf(request, reply, nowMs);
+    // A hash that consecutive changes create and delete never reaches the store.
+    for (const { name, key } of events)
+      if (name === 'del' && !this.exists.has(toLatin1(key))) this.exists.set(toLatin1(key), false);
+    for (const event of events) {
+      const text = toLatin1(event.key);
+      const [existed, ends] = [this.exists.get(text), ENDINGS.has(event.name)];
+      this.exists.set(text, !ends);
+      // The events of a script are complete.
+      if (ofScript === undefined && event.name === 'expired' && existed !== true) continue;
+      if (ofScript === undefined && existed === false && !ends) this.note({ of: 'n', name: 'new', key: event.key });
+      this.note(event);
+    }
   }
 
   /** Records that the events since the last call are in the log up to `index`. */
   onLogged(index: number): void {
+    if (this.isLogged) this.forgetKeys();
+    this.isLogged = true;
     if (this.fresh.length === 0) return;
     const recalls = this.fresh.flatMap((event) => this.copies?.recallsOf([event]) ?? NO_INVALIDATIONS);
     this.decided.push({ index, events: this.fresh, recalls });
@@ -96,6 +121,7 @@ export class KeyEventBuffer {
    * @param isOwn Whether this process proposed the entry.
    */
   onApplied(isOwn: boolean): void {
+    this.forgetKeys();
     if (this.fresh.length === 0) return;
     const events = this.fresh;
     this.fresh = [];
@@ -105,6 +131,20 @@ export class KeyEventBuffer {
   private onChanged(key: Uint8Array): void {
     const recalls = this.watch.onChanged(key);
     this.copies?.onChanged(key, recalls);
+  }
+
+  /** Records whether a key existed before the entry's first change to it. */
+  private observe(key: Uint8Array, existed: boolean): void {
+    if (!this.watch.wantsEvents) return;
+    if (this.isLogged) this.forgetKeys();
+    this.isLogged = false;
+    const text = toLatin1(key);
+    if (!this.exists.has(text)) this.exists.set(text, existed);
+  }
+
+  private forgetKeys(): void {
+    // Clearing allocates, even if the map is empty.
+    if (this.exists.size > 0) this.exists.clear();
   }
 
   private note(event: KeyEvent): void {

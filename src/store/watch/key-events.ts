@@ -1,22 +1,35 @@
 /** This module derives Redis keyspace notification events from a request and its reply, as far as those reveal them. */
 import { assertNever } from '../../base/assert.js';
-import type { EventClass, HashChange, KeyEvent, KvReply, KvRequest, Lifetime } from '../requests.js';
+import { bytesEqual } from '../../base/bytes.js';
+import type {
+  EventClass,
+  HashChange,
+  KeyEvent,
+  KeyReply,
+  KeyRequest,
+  KvReply,
+  KvRequest,
+  Lifetime,
+} from '../requests.js';
 
 type Happening = readonly [of: EventClass, name: string];
 
 const DELETED: Happening = ['g', 'del'];
+const EXPIRED: Happening = ['x', 'expired'];
 const OF_STRINGS = { increment: 'incrby', add: 'incrbyfloat', append: 'append', overwrite: 'setrange' } as const;
 const OF_HASHES = { set: 'hset', remove: 'hdel', increment: 'hincrby', add: 'hincrbyfloat' } as const;
 
 /**
- * Returns a request's events in order, or none if it changed nothing. Keys are borrowed from the request.
+ * Returns a request's events in order, or none if it changed nothing. Keys are borrowed from the request. A reply does not
+ * reveal whether the key existed, so the caller adds `new`, and drops `expired` for a key that was missing.
  * @param nowMs The wall-clock time at which the request was decided.
  */
 export function eventsOf(request: KvRequest, reply: KvReply | undefined, nowMs: number): readonly KeyEvent[] {
   if (reply === undefined || reply.type === 'rejected' || !('key' in request)) return [];
   if (request.type === 'transaction') {
     const replies = reply.type === 'transaction' ? reply.replies : null;
-    return request.requests.flatMap((part, i) => eventsOf(part, replies?.[i], nowMs));
+    const own = withOwnVersions(request.requests, replies ?? []);
+    return request.requests.flatMap((part, i) => eventsOf(part, own[i], nowMs));
   }
   const named = (all: readonly Happening[]): KeyEvent[] => all.map(([of, name]) => ({ of, name, key: request.key }));
   switch (request.type) {
@@ -24,7 +37,8 @@ export function eventsOf(request: KvRequest, reply: KvReply | undefined, nowMs: 
     case 'inspect':
       return [];
     case 'set':
-      return reply.type === 'set' && reply.applied ? named([['$', 'set'], ...ofEnd(request.lifetime, nowMs)]) : [];
+      if (reply.type !== 'set' || !reply.applied) return [];
+      return named(isPast(request.lifetime, nowMs) ? [EXPIRED] : [['$', 'set'], ...ofEnd(request.lifetime, nowMs)]);
     case 'delete':
       return reply.type === 'delete' && reply.deleted ? named([DELETED]) : [];
     case 'expire':
@@ -44,9 +58,31 @@ export function eventsOf(request: KvRequest, reply: KvReply | undefined, nowMs: 
   }
 }
 
+/**
+ * Consecutive changes to one hash are written once and all report its final version (commands/hash-runs.ts). If that is
+ * 0, only the last one that removed something has deleted the hash, so the others get another version.
+ */
+function withOwnVersions(requests: readonly KeyRequest[], replies: readonly KeyReply[]): readonly KeyReply[] {
+  const own = [...replies];
+  let deletedLater: Uint8Array | undefined;
+  for (let i = own.length - 1; i >= 0; i--) {
+    const [request, reply] = [requests[i], own[i]];
+    if (request?.type !== 'change-hash') deletedLater = undefined;
+    else if (reply?.type !== 'change-hash') continue;
+    else if (reply.version !== 0) deletedLater = undefined;
+    else if (deletedLater !== undefined && bytesEqual(deletedLater, request.key)) own[i] = { ...reply, version: 1 };
+    else deletedLater = reply.count > 0 ? request.key : undefined;
+  }
+  return own;
+}
+
+function isPast(lifetime: Lifetime, nowMs: number): boolean {
+  return lifetime.type === 'until' && lifetime.atMs <= nowMs;
+}
+
 function ofEnd(lifetime: Lifetime, nowMs: number): readonly Happening[] {
   if (lifetime.type === 'forever' || lifetime.type === 'keep') return [];
-  return [lifetime.type === 'until' && lifetime.atMs <= nowMs ? DELETED : ['g', 'expire']];
+  return [isPast(lifetime, nowMs) ? DELETED : ['g', 'expire']];
 }
 
 /** @param count The number of fields added or removed. */

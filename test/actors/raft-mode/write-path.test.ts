@@ -55,6 +55,25 @@ test('many writes are cut into several entries, and a large one into its pieces'
   expect(batches).toEqual([2, 2, ...Array<number>((2 * LIMITS.maxAppendBytes) / LIMITS.valuePieceBytes).fill(1)]);
 });
 
+test.each([
+  ['goes first if all share an entry', 10, [[1, 10, 10, 10]]],
+  [
+    'is in no earlier entry than those before it',
+    400_000,
+    [
+      [400_000, 400_000],
+      [400_000, 1],
+    ],
+  ],
+])("a script's write %s", (_, size, expected) => {
+  for (let i = 0; i < 3; i++) path.add(track(size).write);
+  path.addFirstInEntry(track(1).write);
+  const entries = path.takeProposals(() => headerAt(0)).map(({ data }) => decodeWriteBatch(data).writes);
+  expect(entries.map((writes) => writes.map((write) => write.type === 'append' && write.value.length))).toEqual(
+    expected,
+  );
+});
+
 test('each write gets its own reply of the entry that was applied where it was proposed', () => {
   const [a, b] = [track(), track()];
   path.onProposed(propose(a, b), 7, 2);

@@ -25,100 +25,9 @@ const SET_IN_THE_PAST = ['SET K v PXAT 1', 'SET K v EXAT 1 GET'];
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   // dcache differs from both Redis 7.0 and Valkey 9.
   {
-    reason: 'creating a hash or set also publishes del',
-    commands: [
-      'HSET K a 1',
-      'HSET K a 2 z 3',
-      'HMSET K z 1',
-      'HSETNX K a 2',
-      'HINCRBY K a 1',
-      'HINCRBY K b 1',
-      'HINCRBYFLOAT K a 0.5',
-      'SADD K a',
-      'SADD K a z',
-    ],
-    aspects: ['events'],
-    states: /^missing/,
-    contexts: ['multi+list', 'script'],
-  },
-  {
-    reason: 'removing the last field or member publishes no del',
-    commands: ['HDEL K a', 'HDEL K a b c', 'SREM K a', 'SREM K a b c'],
-    aspects: ['events'],
-    states: /^(hash|set)/,
-    contexts: ['multi+list', 'script'],
-  },
-  {
-    reason: 'after WATCH, an invalid argument fails EXEC as a whole instead of its one command',
-    commands: ['SET K v EX 0'],
-    aspects: ['reply'],
-    contexts: ['watch'],
-  },
-  {
-    reason:
-      'an expiry time in the past publishes set and del; Redis 7.0 has set, expire and expired, and Valkey 9 no set',
-    commands: SET_IN_THE_PAST,
-    aspects: ['events'],
-  },
-  {
-    reason:
-      'RESTORE publishes set, hset, expire or del, where Redis has only restore, or only del for an expired payload',
-    commands: [
-      'RESTORE K 0 <string>',
-      'RESTORE K 9000000 <hash> REPLACE',
-      'RESTORE K 0 <list> REPLACE',
-      'RESTORE K 1 <string> REPLACE ABSTTL',
-    ],
-    aspects: ['events'],
-  },
-  {
     reason: 'MSET writes its second key first while the first waits for an earlier write',
     commands: ['MSET K 1 O 2'],
     aspects: ['events'],
-    contexts: ['pipelined'],
-    isIntermittent: true,
-  },
-  {
-    reason: 'the events of a script in a transaction come after those of the commands that follow it',
-    commands: ["EVAL return(redis.call('DEL',KEYS[1])) 1 K"],
-    aspects: ['events'],
-    contexts: ['multi+list'],
-    mode: 'raft',
-  },
-  {
-    reason: 'overwriting the destination publishes new',
-    commands: [
-      'SUNIONSTORE O K',
-      'SUNIONSTORE K O',
-      'SUNIONSTORE K K',
-      'SINTERSTORE K K O',
-      'ZRANGESTORE K K 0 0',
-      'ZUNIONSTORE K 1 O',
-      'ZINTERSTORE K 2 K O AGGREGATE MAX',
-      'SORT K ALPHA STORE K',
-      'SORT K ALPHA STORE O',
-    ],
-    aspects: ['new'],
-  },
-  {
-    reason: 'renaming onto an existing key publishes no new',
-    commands: ['RENAME K O', 'RENAME O K'],
-    aspects: ['new'],
-  },
-  {
-    reason: 'a transaction publishes new before all its other events',
-    aspects: ['position of new'],
-    contexts: ['multi+string', 'multi+list'],
-  },
-  {
-    reason: 'a command that writes two keys publishes new before all its other events',
-    commands: ['MSET K 1 O 2', 'MSETNX O 1 K 2', 'SMOVE K O a', 'SMOVE O K z'],
-    aspects: ['position of new'],
-  },
-  {
-    reason:
-      'pipelined commands that run as one batch publish new first, and not at all for a key that the batch deletes',
-    aspects: ['new', 'position of new'],
     contexts: ['pipelined'],
     isIntermittent: true,
   },
@@ -152,6 +61,12 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     commands: ['XINFO CONSUMERS K g'],
     aspects: ['reply'],
     states: /^stream/,
+    server: REDIS_7_0,
+  },
+  {
+    reason: 'for an expiry time in the past Redis 7.0 publishes set, expire and expired, and Valkey 9 only expired',
+    commands: SET_IN_THE_PAST,
+    aspects: ['events'],
     server: REDIS_7_0,
   },
   {

@@ -3,9 +3,9 @@
  * step.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { keyBeside } from '../../../src/redis/collections/put-collection.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { slotOf } from '../../../src/cluster/slots.js';
+import { keyBeside } from '../../../src/redis/collections/put-collection.js';
 import { type KvRequest, requestBytes } from '../../../src/store/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
@@ -101,10 +101,11 @@ test.each([
   async (adding, removal, encodedReply, read, found) => {
     await fill(adding);
     meanwhile = () => {
-      if (asked.length === 1) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
+      // The first request is the batch of both commands, and the second is the removal by itself.
+      if (asked.length <= 2) throw new DcacheError('VALUE_TOO_LARGE', 'too many buckets');
     };
     expect(await lines(removal, read)).toEqual([encodedReply, expect.stringContaining(found)]);
-    expect(asked.length).toBeGreaterThan(6);
+    expect(asked.length).toBeGreaterThan(7);
   },
 );
 
@@ -155,7 +156,7 @@ test('a full store lets elements be popped, and loses none that is to be moved',
 describe('what waits behind each other', () => {
   const script = `return(redis.call('RPUSH',KEYS[1],1))--${'.'.repeat(600)}`;
 
-  test('is one request, up to a command of another kind for its key', async () => {
+  test('is one request, whatever kinds of commands it has', async () => {
     expect(await lines('RPUSH k 1', 'RPUSH k 2', 'ZCOUNT k 0 1', 'DEL k', 'RPUSH k 3')).toEqual([
       ':1',
       ':2',
@@ -163,7 +164,7 @@ describe('what waits behind each other', () => {
       ':1',
       ':1',
     ]);
-    expect(asked).toHaveLength(4);
+    expect(asked).toHaveLength(1);
   });
 
   test('brings the text of a long script only where that is not known', async () => {

@@ -3,7 +3,7 @@
  * format has bounded costs.
  */
 import fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
 import { requestBytes } from '../../../src/store/requests.js';
@@ -12,12 +12,10 @@ import { CommandsOnAStore } from './commands-on-a-store.js';
 
 const OLD_VERSION = FEATURE_VERSIONS.consumerIndexes - 1;
 
-beforeEach(() => void vi.spyOn(Date, 'now').mockReturnValue(1_700_000_000_000));
-afterEach(() => void vi.restoreAllMocks());
-
 function storeAt(clusterVersion: number): CommandsOnAStore {
   const store = new CommandsOnAStore();
   store.cache.clusterVersion = clusterVersion;
+  store.cache.nowMs = 1_700_000_000_000;
   return store;
 }
 

@@ -56,11 +56,12 @@ describe('a script', () => {
   test('of one key lets what concerns others go by; of several it keeps its place', async () => {
     send('EVAL return(1) 1 a', 'GET b', 'EVAL return(1) 2 a b', 'GET c');
     await arrived(2);
-    expect(keysAsked()).toEqual(['a', 'b']);
-    asked[0]?.answer(encodedReply(':1\r\n'));
-    asked[1]?.answer({ type: 'get', value: null, version: 0 });
+    // The script starts once the rest of the input has been read.
+    expect(keysAsked()).toEqual(['b', 'a']);
+    asked[0]?.answer({ type: 'get', value: null, version: 0 });
+    asked[1]?.answer(encodedReply(':1\r\n'));
     await arrived(3);
-    expect(keysAsked()).toEqual(['a', 'b', 'a b']);
+    expect(keysAsked()).toEqual(['b', 'a', 'a b']);
     asked[2]?.answer(encodedReply(':1\r\n'));
     await arrived(4);
   });

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { finished } from '../../../src/base/paced.js';
 import { crc64, decodeDump, DumpError, encodeDump, encodeCollectionDump } from '../../../src/redis/dump/dump-format.js';
-import { elementsIn } from '../../../src/redis/collections/in-hand.js';
 import { encodeFields } from '../../../src/store/hashes/fields.js';
-import { finished } from '../../../src/redis/exec/pacing.js';
+import { elementsIn } from '../../../src/types/elements.js';
 
 const dumpOf = (...body: number[]): Buffer => {
   const dump = Buffer.alloc(body.length + 10);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { finished, ITEMS_A_PIECE, sortPaced } from '../../../src/redis/exec/pacing.js';
+import { finished, ITEMS_A_PIECE, sortPaced } from '../../../src/base/paced.js';
 
 const itemsOf = (length: number): { readonly key: number; readonly place: number }[] =>
   Array.from({ length }, (_, place) => ({ key: (place * 7_919) % 101, place }));

@@ -4,8 +4,9 @@
  */
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import { replyFrom } from '../../../src/redis/exec/direct-command.js';
 import { StringList } from '../../../src/redis/resp/large-replies.js';
-import { isLarge, type Protocol, type Reply, writeReply } from '../../../src/redis/resp/replies.js';
+import { isLarge, type Protocol, type Reply, writtenReply } from '../../../src/redis/resp/replies.js';
 import { encodeFields } from '../../../src/store/hashes/fields.js';
 import { encodeAny } from '../../../src/store/hashes/hash-answers.js';
 
@@ -14,10 +15,7 @@ const FIELDS = encodeFields(
 );
 
 function sent(reply: Reply, protocol: Protocol): Buffer {
-  const parts: Uint8Array[] = [];
-  const bytes = (part: Uint8Array): void => void parts.push(part);
-  writeReply({ text: (text) => bytes(Buffer.from(text, 'latin1')), bytes, pinned: () => undefined }, reply, protocol);
-  return Buffer.concat(parts);
+  return Buffer.from(writtenReply(reply, protocol));
 }
 
 test.each([
@@ -27,8 +25,9 @@ test.each([
   ['DUMP', encodeAny('hash', FIELDS)],
   ['DUMP', encodeAny(undefined, Buffer.alloc(9_000_000, 'dcache '))],
 ])('%s gives others their turn', (name, value) => {
-  const plan = COMMANDS.get(name.toLowerCase())?.plan?.([Buffer.from('key')]);
-  const reply = plan?.toReply([{ type: 'get', value, version: 1 }]) ?? null;
+  const command = COMMANDS.get(name.toLowerCase());
+  if (command === undefined) throw new Error(`there is ${name}`);
+  const reply = replyFrom(command, [Buffer.from('key')], [{ type: 'get', value, version: 1 }]);
   if (!isLarge(reply)) throw new Error('it is put together at once');
   const pieces = reply.inPieces();
   let turns = 1;

@@ -15,6 +15,7 @@ function written(reply: Reply, protocol: Protocol): string {
   const sink: ReplySink = {
     text: (text) => void parts.push(Buffer.from(text, 'latin1')),
     bytes: (bytes) => void parts.push(bytes),
+    bulk: (bytes) => void parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')),
     pinned: (value) => void parts.push(...value.parts),
   };
   writeReply(sink, reply, protocol);

@@ -1,11 +1,10 @@
 /** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
-import type { SeenKey } from '../../../src/store/requests.js';
-import { ALWAYS, FOREVER } from '../../../src/store/requests.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
-import { recordingLogger } from '../../support/recording-logger.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
+import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
+import { ALWAYS, FOREVER, type SeenKey } from '../../../src/store/requests.js';
+import { recordingLogger } from '../../support/recording-logger.js';
 import { EmptyCache, scripted } from './empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
 
@@ -215,10 +214,10 @@ test('a defect of a command ends the script, and is in the log', () => {
   const logger = recordingLogger();
   const get = COMMANDS.get('get');
   if (get === undefined) throw new Error('there is GET');
-  const plan = (): never => {
+  const handler = (): never => {
     throw new TypeError('a defect');
   };
-  const engine = new ScriptRunner(new Map([...COMMANDS, ['get', { ...get, plan }]]), logger);
+  const engine = new ScriptRunner(new Map([...COMMANDS, ['get', { ...get, handler }]]), logger);
   const { script, requests } = scripted("return redis.pcall('GET', KEYS[1])", ONE);
   engine.begin(() => ({ type: 'get', value: null, version: 0 }), 0);
   const { encodedReply, isStopped } = engine.run(script ?? { program: new Uint8Array(), readsOnly: true }, requests);

@@ -2,44 +2,45 @@
  * The data side of one incarnation in ecc mode. It runs the real node's objects on simulated links, clocks and codec
  * pool.
  */
-import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
-import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
-import type { Persist } from '../../../src/cluster/membership/members.js';
-import type { MemoryDisk } from '../../support/memory-disk.js';
-import { checkTrimming, diskRulesOf } from './power-cuts.js';
-import type { Holdable } from '../../../src/actors/ecc/partition/near-holds.js';
-import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
+import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
+import type { Holdable } from '../../../src/actors/ecc/partition/near-holds.js';
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
+import { assert } from '../../../src/base/assert.js';
 import { asDcacheError } from '../../../src/base/errors.js';
 import { isIncarnation } from '../../../src/base/ids.js';
-import { assert } from '../../../src/base/assert.js';
+import { NULL_METRICS } from '../../../src/base/metrics.js';
 import type { Prng } from '../../../src/base/prng.js';
+import type { ClusterMap } from '../../../src/cluster/map/cluster-map.js';
+import type { Persist } from '../../../src/cluster/membership/members.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
+import { bondTo } from '../../../src/grpc/cluster-bond.js';
 import { runRebuild, type RebuildJob } from '../../../src/recovery/rebuild-plan.js';
 import { GroupReplica } from '../../../src/replication/group-replica.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/store/index/key-hash.js';
-import type { Caller, GetReply, GetRequest, KvRequest } from '../../../src/store/requests.js';
+import type { Caller, KvReply, KvRequest } from '../../../src/store/requests.js';
+import type { FastRequest } from '../../../src/store/scripts.js';
+import type { MemoryDisk } from '../../support/memory-disk.js';
+import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
+import { scriptsOf } from '../as-script.js';
+import { SIM_PIECES } from '../piece-sizes.js';
 import { RequestSender } from '../requests.js';
+import type { EccParameters } from '../scenario/ecc-parameters.js';
+import { simCompression } from '../sim-compression.js';
 import type { PlaneDeps, PlaneSetup, SimPlane } from '../sim-mode.js';
 import { SimSnapshotFiles } from '../snapshot-files.js';
-import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { SimThread } from '../thread.js';
-import { scriptsOf } from '../as-script.js';
-import { simCompression } from '../sim-compression.js';
 import type { World } from '../world.js';
-import { bondTo } from '../../../src/grpc/cluster-bond.js';
-import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { SimDataLinks } from './data-links.js';
 import type { DataNet } from './data-net.js';
 import { EccLife } from './ecc-life.js';
-import { zoneOfHost } from './sim-zones.js';
-import type { ValueFolders } from './value-folders.js';
 import type { LogChecker } from './invariants/log-checker.js';
 import type { ShardChecker } from './invariants/shard-checker.js';
-import { SIM_PIECES } from '../piece-sizes.js';
+import { checkTrimming, diskRulesOf } from './power-cuts.js';
+import { zoneOfHost } from './sim-zones.js';
+import type { ValueFolders } from './value-folders.js';
 
 /** A pool of threads that take their time. */
 class SimRebuildPool implements RebuildPool {
@@ -224,8 +225,8 @@ export class EccSimPlane implements SimPlane {
     this.side.ask(request, timeoutMs, forwarded, caller);
   }
 
-  tryFastGet(request: GetRequest): GetReply | undefined {
-    return this.side.tryFastGet(request);
+  tryFastRead(request: FastRequest): KvReply | undefined {
+    return this.side.tryFastRead(request);
   }
 
   whenSettled(key: Uint8Array, then: () => void): boolean {

@@ -11,7 +11,9 @@ import { Holding } from '../../../src/client/near/holding.js';
 import { PROMISE_MS } from '../../../src/service/near/messages.js';
 import { NearSession } from '../../../src/service/near/near-session.js';
 import { leaderOfKey } from '../../../src/service/topology.js';
+import type { GetReply } from '../../../src/store/requests.js';
 import type { Life } from '../life.js';
+import type { SimPlane } from '../sim-mode.js';
 import type { World } from '../world.js';
 
 /** Of those that clients write to. */
@@ -87,7 +89,7 @@ export class NearReader {
   private holdAgainstNodes({ name, version, lease }: Copy): void {
     for (const { life } of this.world.nodes) {
       if (life?.alive !== true || life.dataThread.paused) continue;
-      const found = life.plane.tryFastGet?.({ type: 'get', key: fromLatin1(name) });
+      const found = tryFastGet(life.plane, fromLatin1(name));
       if (found === undefined || (found.version === version && life === this.promisedBy.get(lease))) continue;
       const details = `${this.host} holds ${name} at version ${version}, ${life.host} answers ${found.version}`;
       this.world.invariants.fail('I30: only who has promised a copy answers for its key, and the same', details);
@@ -131,7 +133,7 @@ export class NearReader {
       this.nowMs,
     );
     const session: NearSession = new NearSession({
-      read: (key) => plane.tryFastGet?.({ type: 'get', key }),
+      read: (key) => tryFastGet(plane, key),
       holdable: (key) => plane.holdable?.(key),
       whenSettled: (key, then) => plane.whenSettled?.(key, then) === true,
       send: (message) => {
@@ -155,4 +157,9 @@ export class NearReader {
     this.links.set(life, { holding, cut });
     return holding;
   }
+}
+
+function tryFastGet(plane: SimPlane, key: Uint8Array): GetReply | undefined {
+  const reply = plane.tryFastRead?.({ type: 'get', key });
+  return reply?.type === 'get' ? reply : undefined;
 }

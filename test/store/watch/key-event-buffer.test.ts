@@ -24,7 +24,8 @@ const listen = (classes: string): void =>
 
 function set(key: string, lifetime = FOREVER, bytes = 1): void {
   const value = new Uint8Array(bytes);
-  store.apply({ type: 'set', key: Buffer.from(key), value, lifetime, condition: ALWAYS, returnOld: false });
+  const request = { type: 'set', key: Buffer.from(key), value, lifetime, condition: ALWAYS, returnOld: false } as const;
+  news.onWrite(request, store.apply(request), 0);
 }
 
 test('a write looks at the table once, and not at all while it is empty', () => {

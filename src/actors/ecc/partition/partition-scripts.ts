@@ -5,7 +5,7 @@
 import { bytesEqual } from '../../../base/bytes.js';
 import { slotOf } from '../../../cluster/slots.js';
 import type { ReadKey } from '../../../store/overlay/transaction-overlay.js';
-import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
+import { type KeyRequest, type KeyWrite, type KvReply, type KvRequest, requestBytes } from '../../../store/requests.js';
 import {
   type BuiltKeys,
   isLongScript,
@@ -18,8 +18,8 @@ import {
 } from '../../../store/scripts.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { KeyedRequest } from './decisions.js';
+import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 
 /** The steps that scripts share with other requests (slow-path.ts). */
 interface Way {
@@ -40,6 +40,8 @@ type ScriptedWrite = Extract<KeyWrite, { readonly type: 'transaction' }>;
  */
 const PARTS_BEFORE_WHOLE = 8;
 
+const SMALL_EDIT_BYTES = 64 * 1024;
+
 export class PartitionScripts {
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
@@ -53,6 +55,10 @@ export class PartitionScripts {
     this.service = service;
     this.way = way;
     this.long = new LongScripts(deps.scheduler, () => service.onProgress());
+  }
+
+  get runsLong(): boolean {
+    return this.long.isInProgress;
   }
 
   /** Abandons a running script, which has had no effect. */
@@ -133,9 +139,12 @@ export class PartitionScripts {
     if (!this.way.admits(pending, write, nowMs)) return;
     const { table } = primary.store.partition;
     const liveBytesBefore = table.liveBytes;
-    const { result, index } = this.service.change(() => {
+    const { result, index } = this.service.change((): KvReply => {
       primary.store.tick(nowMs, 0);
-      return decisions.write(this.deps.pack(write));
+      const only = onlyEditOf(write);
+      if (only === undefined) return decisions.write(this.deps.pack(write));
+      const reply = decisions.write(only);
+      return reply.type === 'change-hash' ? { type: 'transaction', replies: [reply] } : reply;
     }, true);
     if (write.mayUseReserve === true) this.way.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
@@ -151,6 +160,16 @@ export class PartitionScripts {
     this.service.respond(pending, answer, lookedAt, index > 0);
     if (index > 0) pending.onPlaced();
   }
+}
+
+/**
+ * Returns the one small edit that most lone commands come down to. It needs none of the checks of a transaction: the
+ * key was read in this event-loop iteration, and an edit does nothing to a collection that has been evicted since.
+ */
+function onlyEditOf({ unchanged, requests }: ScriptedWrite): (KeyRequest & KeyWrite) | undefined {
+  const [only] = requests;
+  if (unchanged.length !== 1 || requests.length !== 1 || only?.type !== 'change-hash') return undefined;
+  return only.change.type === 'edit' && requestBytes(only) <= SMALL_EDIT_BYTES ? only : undefined;
 }
 
 function asWhole(key: Uint8Array): KeyRequest {

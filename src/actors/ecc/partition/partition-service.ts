@@ -16,17 +16,19 @@ import type { ByteSlab } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
 import { storedExpiry } from '../../../store/commands/write-options.js';
 import { releaseReply, type GetReply, type GetRequest, type KeyWrite, type KvReply } from '../../../store/requests.js';
+import { type FastRequest, isScripted, type ScriptedTransaction } from '../../../store/scripts.js';
+import { areOver, NO_INVALIDATIONS, type Invalidation } from '../../../store/watch/invalidations.js';
 import { KeyEventBuffer } from '../../../store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../store/watch/key-watch.js';
-import { areOver, NO_INVALIDATIONS, type Invalidation } from '../../../store/watch/invalidations.js';
 import { SMALL_SET_BYTES } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
-import { SlowPath } from './slow-path.js';
+import type { LedPartition } from '../replica.js';
+import { FastPath } from './fast-path.js';
 import type { Holdable } from './near-holds.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { PartitionMaintenance } from './partition-maintenance.js';
-import type { LedPartition } from '../replica.js';
+import { SlowPath } from './slow-path.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
 
@@ -53,6 +55,7 @@ export class PartitionService implements Serving {
   hasEnded = false;
   private readonly deps: PartitionServiceDeps;
   private readonly general: SlowPath;
+  private readonly fastPath: FastPath;
   /** The decided requests that wait for a commit, ordered by the index that they depend on and then by arrival. */
   private decided: PendingRequest[] = [];
   private waiting: Waiting[] = [];
@@ -65,6 +68,7 @@ export class PartitionService implements Serving {
     // Whoever waits here already has heard nothing of what the primary before has done (I24).
     this.news.onAllChanged();
     this.general = new SlowPath(deps, this);
+    this.fastPath = new FastPath(deps);
     this.upkeep = this.general.upkeep;
   }
 
@@ -101,10 +105,58 @@ export class PartitionService implements Serving {
     return { type: 'get', value: entry.copyOfValue(slab), version: entry.version };
   }
 
+  /** Works like `tryFastGet`, for any other read. The lease is checked after the read (I4 e). */
+  tryFastRead(request: FastRequest): KvReply | undefined {
+    const { primary, lease, confirmation } = this.deps;
+    if (confirmation !== undefined || this.hasEnded || !primary.serving) return undefined;
+    const reply = this.fastPath.tryRead(request);
+    if (reply === undefined || !lease.isHeld) return undefined;
+    this.requests++;
+    return reply;
+  }
+
   execute(pending: PendingRequest): void {
     const { request } = pending;
     this.requests++;
+    if (isScripted(request) && this.tryFastCommand(pending, request)) return;
     if (request.type !== 'set' || !this.tryFastSet(pending, request)) this.general.execute(pending);
+  }
+
+  /**
+   * The fast path for a lone command on a collection, whoever watches the key. Returns false, without side effects, if
+   * the command needs the slow path.
+   */
+  private tryFastCommand(pending: PendingRequest, request: ScriptedTransaction): boolean {
+    const { primary, deps, general } = this;
+    if (pending.settled || this.hasEnded || this.isDraining || deps.isHindered() || general.runsLongScript)
+      return false;
+    if (!primary.serving || primary.isFull || request.requests.length !== 1) return false;
+    const nowMs = deps.clock.timeMs();
+    const result = this.fastPath.tryCommand(request, nowMs);
+    if (result === undefined) return false;
+    const { encodedReply, write, events } = result;
+    const done: KvReply = { type: 'transaction', replies: [], encodedReply };
+    if (write === undefined) {
+      if (events !== undefined) general.noteWrite({ ...request, events }, done, nowMs);
+      this.respond(pending, done, primary.uncommittedIndexOf(primary.store.partition.keyTag(request.key)), false);
+      return true;
+    }
+    primary.store.cap.knowsCollections ||= deps.knowsCollections();
+    if (deps.decisions.segmentsNeeded(write).length > 0 || !general.hasSpaceFor(write, nowMs)) return false;
+    const { result: reply, index } = this.change(() => {
+      primary.store.advanceClock(nowMs);
+      return deps.decisions.write(write);
+    });
+    if (index > 0) pending.mayHaveApplied = true;
+    if (events !== undefined && reply.type !== 'rejected') general.noteWrite({ ...request, events }, done, nowMs);
+    this.respond(
+      pending,
+      reply.type === 'rejected' ? reply : done,
+      Math.max(index, general.newestOf(write)),
+      index > 0,
+    );
+    if (index > 0) pending.onPlaced();
+    return true;
   }
 
   /**

@@ -8,18 +8,18 @@ import { DcacheError } from '../../../base/errors.js';
 import { isWrite, type KeyWrite, type KvReply } from '../../../store/requests.js';
 import type { ScanRequest } from '../../../store/scan/scan-page.js';
 import { isScripted } from '../../../store/scripts.js';
-import type { WriteCost } from '../../../store/write-cost.js';
+import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { Admission } from './admission.js';
 import { CollectionChecks } from './collection-checks.js';
+import type { KeyedRequest } from './decisions.js';
 import { LargeWrites } from './large-writes.js';
 import { OldValues } from './old-values.js';
-import { PartitionFlush } from './partition-flush.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
-import { PartitionScripts } from './partition-scripts.js';
+import { PartitionFlush } from './partition-flush.js';
 import { PartitionMaintenance } from './partition-maintenance.js';
-import type { KeyedRequest } from './decisions.js';
+import { PartitionScripts } from './partition-scripts.js';
 
 export class SlowPath {
   /** The partition's background maintenance. */
@@ -203,6 +203,19 @@ export class SlowPath {
     if (verdict instanceof DcacheError) pending.failed(verdict);
     else if (verdict !== 'now') this.waitForSpace(pending, verdict);
     return verdict === 'now';
+  }
+
+  /** Returns whether the write may execute now, without using the reserve for consumers. */
+  hasSpaceFor(write: KeyWrite, nowMs: number): boolean {
+    const { memory, store } = this.deps.primary;
+    if (memory.pressure !== 'none') return false;
+    const { allowanceBytes } = memory;
+    return allowanceBytes === Infinity || costOfWrite(store, write, nowMs).bytes <= allowanceBytes;
+  }
+
+  /** Whether a time-sliced script is in progress, for which the commands on its keys must wait. */
+  get runsLongScript(): boolean {
+    return this.scripts.runsLong;
   }
 
   onConsumerWrite(growthBytes: number): void {

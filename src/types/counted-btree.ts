@@ -13,16 +13,9 @@
 import { ByteReader } from '../base/byte-reader.js';
 import { bytesEqual, EMPTY_BYTES, fromLatin1 } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import type { Paced } from '../base/paced.js';
+import type { Fields } from '../store/keyspace.js';
 import { encodeChild, Page, withNumbers } from './page.js';
-
-/** The storage for pages. A read may have to yield a query to its caller. */
-export interface PageStore<Question, Answer> {
-  get(name: string): Generator<Question, Uint8Array | undefined, Answer>;
-  /** Prefetches pages that are about to be needed, because one query for many is cheaper. */
-  read?(names: readonly string[]): Generator<Question, void, Answer>;
-  set(name: string, value: Uint8Array): void;
-  delete(name: string): void;
-}
 
 export interface OrderedOptions {
   /** Whether the elements are ordered by their bytes. */
@@ -34,25 +27,25 @@ export interface OrderedOptions {
 }
 
 export const PAGE_BYTES = 1024;
-/** The number of elements from which reading ahead pays off. */
-const WORTH_READING_AHEAD = 256;
-/** The maximum number of elements read ahead at a time, so that the store can let other work run in between. */
-const MOST_READ_AHEAD = 2_000;
-/** A page with fewer elements than this may hold large ones, so it is read only on demand. */
-const SMALL_ELEMENTS = 4;
+/** The bytes that are read between two pauses, which take a few milliseconds. */
+const BYTES_A_PIECE = 128 * 1024;
+/** With more pages in memory, a command could do much work that its script is not charged for. */
+const MOST_REUSED_PAGES = 8;
+/** The pages that are removed between two pauses. */
+const PAGES_A_PIECE = 1_000;
 const ROOT = 'r';
 const PAGE = 'p';
 
 /** One step of a descent: a page and the index of the wanted item in it. */
-interface Turn {
+interface Step {
   readonly page: Page;
   readonly number: number;
   readonly index: number;
 }
 
-export class CountedBTree<Question, Answer> {
+export class CountedBTree {
   count = 0;
-  private readonly store: PageStore<Question, Answer>;
+  private readonly store: Fields;
   private readonly keyBytes: number;
   private readonly pageBytes: number;
   private root: Page;
@@ -66,83 +59,78 @@ export class CountedBTree<Question, Answer> {
   private height = 0;
   private nextNumber = 1;
 
-  private constructor(store: PageStore<Question, Answer>, options: OrderedOptions, root: Uint8Array | undefined) {
+  constructor(store: Fields, options: OrderedOptions) {
+    const root = store.get(ROOT);
     this.store = store;
     this.keyBytes = options.isSorted ? (options.keyBytes ?? Infinity) : 0;
     this.pageBytes = options.pageBytes ?? PAGE_BYTES;
     const reader = new ByteReader(root ?? EMPTY_BYTES);
-    if (root !== undefined)
-      [this.count, this.height, this.nextNumber] = [reader.varint(), reader.varint(), reader.varint()];
+    if (root !== undefined) {
+      this.count = reader.varint();
+      this.height = reader.varint();
+      this.nextNumber = reader.varint();
+    }
     this.root = new Page(reader.raw(reader.remaining));
-  }
-
-  static *open<Question, Answer>(
-    store: PageStore<Question, Answer>,
-    options: OrderedOptions,
-  ): Generator<Question, CountedBTree<Question, Answer>, Answer> {
-    return new CountedBTree(store, options, yield* store.get(ROOT));
   }
 
   get isSaved(): boolean {
     return this.changed.size === 0;
   }
 
-  /** Returns the elements from rank `from` up to but excluding `to`. */
-  *slice(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
-    const found: Uint8Array[] = [];
-    const end = Math.min(to, this.count);
-    for (let place = Math.max(0, from), readUpTo = place; place < end;) {
-      if (place >= readUpTo && end - place >= WORTH_READING_AHEAD) {
-        readUpTo = Math.min(end, place + MOST_READ_AHEAD);
-        yield* this.readAhead(place, readUpTo);
-      }
-      const { page, index } = yield* this.descend(place, []);
-      for (let i = index; i < page.length && place < end; i++, place++) found.push(page.element(i));
-    }
-    return found;
+  /** See `OpenCollection`. */
+  get isReusable(): boolean {
+    return this.changed.size === 0 && this.pages.size <= MOST_REUSED_PAGES;
   }
 
-  /** Prefetches the pages for those ranks, with one query per branch. */
-  *readAhead(from: number, to: number): Generator<Question, void, Answer> {
-    for (let place = Math.max(0, from); place < Math.min(to, this.count);) {
-      const path: Turn[] = [];
-      place -= (yield* this.descend(place, path)).index;
-      const above = path.at(-1);
-      if (above === undefined || this.store.read === undefined) return;
-      const names: string[] = [];
-      for (let { index } = above; index < above.page.length && place < to; index++) {
-        const [number, count] = [above.page.numberAt(index), above.page.countAt(index)];
-        if (count >= SMALL_ELEMENTS && !this.pages.has(number)) names.push(PAGE + number);
-        place += count;
+  /** Returns the element at a rank, or undefined if there is none. */
+  at(place: number): Uint8Array | undefined {
+    if (place < 0 || place >= this.count) return undefined;
+    const { page, index } = this.descend(place, []);
+    return page.element(index);
+  }
+
+  /** Returns the elements from rank `from` up to but excluding `to`, each without its first `skippedBytes`. */
+  *slice(from: number, to: number, skippedBytes = 0): Paced<Uint8Array[]> {
+    const found: Uint8Array[] = [];
+    const end = Math.min(to, this.count);
+    for (let place = Math.max(0, from), bytes = 0; place < end;) {
+      if (bytes >= BYTES_A_PIECE) {
+        bytes = 0;
+        yield;
       }
-      yield* this.store.read(names);
+      const { page, index } = this.descend(place, []);
+      const count = Math.min(page.length - index, end - place);
+      page.collect(index, index + count, skippedBytes, found);
+      place += count;
+      bytes += page.bytes.length;
     }
+    return found;
   }
 
   /**
    * Returns the page that holds the element at rank `place`, and the rank of its first element. The page is borrowed
    * until the next change.
    */
-  *pageAt(place: number): Generator<Question, { readonly page: Page; readonly first: number }, Answer> {
-    const { page, index } = yield* this.descend(place, []);
+  pageAt(place: number): { readonly page: Page; readonly first: number } {
+    const { page, index } = this.descend(place, []);
     return { page, first: place - index };
   }
 
   /** Returns the number of elements before `key`, whether or not it is present. The elements must be sorted. */
-  *rankOf(key: Uint8Array): Generator<Question, number, Answer> {
+  rankOf(key: Uint8Array): number {
     let [page, place] = [this.root, 0];
     for (let level = this.height; level > 0; level--) {
       const index = page.childFor(key);
       place += page.countBefore(index);
-      page = this.pages.get(page.numberAt(index)) ?? (yield* this.child(page, index, level - 1));
+      page = this.pages.get(page.numberAt(index)) ?? this.child(page, index, level - 1);
     }
     return place + page.rankOf(key);
   }
 
-  *insert(place: number, element: Uint8Array): Generator<Question, void, Answer> {
-    const path: Turn[] = [];
+  insert(place: number, element: Uint8Array): void {
+    const path: Step[] = [];
     // Behind the one before, so that no page but the very first gets another beginning.
-    const { page, number, index } = yield* this.descend(Math.max(0, place - 1), path);
+    const { page, number, index } = this.descend(Math.max(0, place - 1), path);
     const at = place === 0 ? 0 : index + 1;
     page.splice(at, 0, element);
     this.changed.set(number, 0);
@@ -150,28 +138,38 @@ export class CountedBTree<Question, Answer> {
     this.split(path, page, at);
   }
 
+  removeAt(place: number): void {
+    this.discardFromPage(place, 1);
+  }
+
   /** Removes a range of elements and returns them. */
-  *remove(from: number, to: number): Generator<Question, Uint8Array[], Answer> {
+  *remove(from: number, to: number): Paced<Uint8Array[]> {
     const removed = yield* this.slice(from, to);
     yield* this.discard(from, to);
     return removed;
   }
 
   /** Like `remove`, but does not read pages that are removed entirely. Returns the number of elements removed. */
-  *discard(from: number, to: number): Generator<Question, number, Answer> {
+  *discard(from: number, to: number): Paced<number> {
     const count = Math.max(0, Math.min(to, this.count) - from);
-    for (let left = count; left > 0;) {
-      const path: Turn[] = [];
-      const { page, number, index } = yield* this.descend(from, path, left);
-      const above = path.at(-1);
-      const gone = Math.min(left, (above?.page.countAt(above.index) ?? this.count) - index);
-      if (page.length > 0) page.splice(index, gone);
-      left -= gone;
-      this.changed.set(number, 0);
-      this.addToCounts(path, -gone);
-      yield* this.mend(path, page, from > 0 && index === 0 && this.keyBytes > 0);
+    for (let left = count, pages = 1; left > 0; pages++) {
+      left -= this.discardFromPage(from, left);
+      if (pages % PAGES_A_PIECE === 0) yield;
     }
     return count;
+  }
+
+  /** Removes up to `most` elements from rank `from` on, as far as they are on one page, and returns their number. */
+  private discardFromPage(from: number, most: number): number {
+    const path: Step[] = [];
+    const { page, number, index } = this.descend(from, path, most);
+    const above = path.at(-1);
+    const gone = Math.min(most, (above?.page.countAt(above.index) ?? this.count) - index);
+    if (page.length > 0) page.splice(index, gone);
+    this.changed.set(number, 0);
+    this.addToCounts(path, -gone);
+    this.mend(path, page, from > 0 && index === 0 && this.keyBytes > 0);
+    return gone;
   }
 
   /** Writes the changed pages to the store, the root last. */
@@ -192,9 +190,9 @@ export class CountedBTree<Question, Answer> {
   }
 
   /** @param level The level of the child. */
-  private *child(parent: Page, index: number, level: number): Generator<Question, Page, Answer> {
+  private child(parent: Page, index: number, level: number): Page {
     const number = parent.numberAt(index);
-    return this.pages.get(number) ?? this.takeChild(parent, index, level, yield* this.store.get(PAGE + number));
+    return this.pages.get(number) ?? this.takeChild(parent, index, level, this.store.get(PAGE + number));
   }
 
   private takeChild(parent: Page, index: number, level: number, bytes: Uint8Array | undefined): Page {
@@ -218,7 +216,7 @@ export class CountedBTree<Question, Answer> {
    * @param unwanted The number of elements from there on that are not needed. A page that holds only those is not read,
    *   and an empty page stands in for it.
    */
-  private *descend(place: number, path: Turn[], unwanted = 0): Generator<Question, Turn, Answer> {
+  private descend(place: number, path: Step[], unwanted = 0): Step {
     let { root: page, count } = this;
     let number = 0;
     let at = place;
@@ -232,13 +230,13 @@ export class CountedBTree<Question, Answer> {
       count = page.countAt(index);
       if (level === 1 && at === 0 && count > 0 && count <= unwanted)
         return { page: new Page(EMPTY_BYTES), number, index: 0 };
-      page = this.pages.get(number) ?? (yield* this.child(page, index, level - 1));
+      page = this.pages.get(number) ?? this.child(page, index, level - 1);
     }
     if (page.length !== count || at < 0 || (at >= count && this.count > 0)) throw pageMissing();
     return { page, number, index: at };
   }
 
-  private addToCounts(path: readonly Turn[], more: number): void {
+  private addToCounts(path: readonly Step[], more: number): void {
     this.count += more;
     let level = this.height;
     for (const { page, number, index } of path) {
@@ -253,23 +251,23 @@ export class CountedBTree<Question, Answer> {
    * Splits a page that has grown too large, and propagates the split upwards.
    * @param at The index of the insertion.
    */
-  private split(path: Turn[], grown: Page, at: number): void {
+  private split(path: Step[], grown: Page, at: number): void {
     let [page, place] = [grown, at];
     for (let level = 0; page.bytes.length > this.pageBytes && page.length > (level > 0 ? 3 : 1); level++) {
       // What is added at an end fills its pages.
       const upper = page.cut(place === page.length - 1 ? place : place === 0 ? 1 : page.middle);
-      const turn = path.pop();
-      if (turn === undefined) {
+      const step = path.pop();
+      if (step === undefined) {
         this.root = new Page(EMPTY_BYTES);
         this.adopt(this.root, 0, page, level);
         this.adopt(this.root, 1, upper, level);
         this.height++;
         return;
       }
-      [page, place] = [turn.page, turn.index + 1];
+      [page, place] = [step.page, step.index + 1];
       this.adopt(page, place, upper, level);
-      page.addToCount(turn.index, -page.countAt(place));
-      this.changed.set(turn.number, level + 1);
+      page.addToCount(step.index, -page.countAt(place));
+      this.changed.set(step.number, level + 1);
     }
   }
 
@@ -285,11 +283,11 @@ export class CountedBTree<Question, Answer> {
    * Rebalances upwards from a page that has lost elements. Empty pages are removed, and small ones are merged.
    * @param hasNewFirst Whether the page has lost its first element, which its parent may use as a separator.
    */
-  private *mend(path: readonly Turn[], shrunk: Page, hasNewFirst: boolean): Generator<Question, void, Answer> {
+  private mend(path: readonly Step[], shrunk: Page, hasNewFirst: boolean): void {
     let page = shrunk;
-    for (const [level, turn] of path.toReversed().entries()) {
-      const { page: parent, number, index } = turn;
-      if (page.length === 0) this.drop(turn, index, level);
+    for (const [level, step] of path.toReversed().entries()) {
+      const { page: parent, number, index } = step;
+      if (page.length === 0) this.drop(step, index, level);
       else {
         if (hasNewFirst && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
           parent.splice(
@@ -299,32 +297,32 @@ export class CountedBTree<Question, Answer> {
           );
           this.changed.set(number, level + 1);
         }
-        if (page.bytes.length < this.pageBytes / 4 && parent.length > 1) yield* this.join(turn, level);
+        if (page.bytes.length < this.pageBytes / 4 && parent.length > 1) this.join(step, level);
       }
       page = parent;
     }
     if (this.count === 0) this.height = 0;
     while (this.height > 0 && this.root.length === 1) {
-      const only = yield* this.child(this.root, 0, --this.height);
+      const only = this.child(this.root, 0, --this.height);
       this.drop({ page: this.root, number: 0, index: 0 }, 0, this.height);
       this.root = only;
     }
   }
 
   /** @param level The level of the two pages. */
-  private *join(turn: Turn, level: number): Generator<Question, void, Answer> {
-    const { page: parent } = turn;
-    const left = Math.max(0, turn.index - 1);
-    const [page, next] = [yield* this.child(parent, left, level), yield* this.child(parent, left + 1, level)];
+  private join(step: Step, level: number): void {
+    const { page: parent } = step;
+    const left = Math.max(0, step.index - 1);
+    const [page, next] = [this.child(parent, left, level), this.child(parent, left + 1, level)];
     if (page.bytes.length + next.bytes.length > this.pageBytes) return;
     page.append(next);
     parent.addToCount(left, parent.countAt(left + 1));
     this.changed.set(parent.numberAt(left), level);
-    this.drop(turn, left + 1, level);
+    this.drop(step, left + 1, level);
   }
 
   /** @param level The level of the child being removed. */
-  private drop({ page: parent, number }: Turn, index: number, level: number): void {
+  private drop({ page: parent, number }: Step, index: number, level: number): void {
     this.pages.delete(parent.numberAt(index));
     this.changed.set(parent.numberAt(index), level).set(number, level + 1);
     parent.splice(index, 1);

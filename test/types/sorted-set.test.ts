@@ -1,9 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type ScoredMember, scoreBytes, scoreIn, SortedSet } from '../../../src/redis/collections/sorted-set.js';
-import type { Steps } from '../../../src/redis/collections/collection-draft.js';
-import { inOrder } from '../../../src/redis/collections/sorted-set-range-commands.js';
-import { runs } from '../../support/effort.js';
+import { finished } from '../../src/base/paced.js';
+import { inOrder, scoreBytes, type ScoredMember, scoreIn, SortedSet } from '../../src/types/sorted-set.js';
+import { runs } from '../support/effort.js';
 import { PlainFields } from './plain-fields.js';
 
 const someScore = fc.oneof(fc.integer({ min: -3, max: 3 }), fc.double({ noNaN: true }));
@@ -17,6 +16,14 @@ test('scores compare as their bytes do, and there is one zero', () => {
   );
 });
 
+/** Runs one command, which knows nothing of the one before. */
+function runOn<Result>(fields: PlainFields, work: (set: SortedSet) => Result): Result {
+  const set = new SortedSet(fields);
+  const result = work(set);
+  set.save();
+  return result;
+}
+
 const someMember = fc.string({ maxLength: 2 });
 const someStep = fc.oneof(
   fc.record({ type: fc.constant('put' as const), member: someMember, score: someScore }),
@@ -28,40 +35,34 @@ test('whatever is done, members are in the order of their scores, and have these
   fc.assert(
     fc.property(fc.array(someStep, { maxLength: 120 }), someScore, (steps, limit) => {
       const fields = new PlainFields();
-      const run = <Result>(work: (set: SortedSet) => Steps<Result>): Result =>
-        fields.run(function* () {
-          const set = yield* SortedSet.open(Buffer.from('key'));
-          const result = yield* work(set);
-          yield* set.save();
-          return result;
-        });
+      const run = <Result>(work: (set: SortedSet) => Result): Result => runOn(fields, work);
       let plain: ScoredMember[] = [];
       const encodedReply = (members: readonly ScoredMember[]): unknown =>
         members.map(({ member, score }) => [Buffer.from(member).toString(), score === 0 ? 0 : score]);
       for (const step of steps) {
         if (step.type === 'cut') {
-          const gone = run((set) => set.remove(step.from, step.from + step.count));
+          const gone = run((set) => finished(set.remove(step.from, step.from + step.count)));
           expect(encodedReply(gone)).toEqual(encodedReply(plain.splice(step.from, step.count)));
           continue;
         }
         const member = Buffer.from(step.member);
         const old = plain.find((other) => member.equals(other.member));
-        run(function* (set) {
-          expect(yield* set.scoresOf([member])).toEqual([old?.score === 0 ? 0 : old?.score]);
-          if (step.type === 'put') yield* set.put({ member, score: step.score }, old?.score);
-          else if (old !== undefined) yield* set.removeOne(old);
+        run((set) => {
+          expect(set.scoreOf(member)).toBe(old?.score === 0 ? 0 : old?.score);
+          if (step.type === 'put') set.put({ member, score: step.score }, old?.score);
+          else if (old !== undefined) set.removeOne(old);
         });
         plain = plain.filter((other) => other !== old);
         if (step.type === 'put') plain.push({ member, score: step.score });
         plain.sort(inOrder);
       }
-      run(function* (set) {
+      run((set) => {
         expect(set.count).toBe(plain.length);
-        expect(encodedReply(yield* set.slice(0, set.count))).toEqual(encodedReply(plain));
-        for (const [place, scored] of plain.entries()) expect(yield* set.rankOf(scored)).toBe(place);
-        expect(yield* set.placeOfScore(limit, false)).toBe(plain.filter(({ score }) => score < limit).length);
-        expect(yield* set.placeOfScore(limit, true)).toBe(plain.filter(({ score }) => score <= limit).length);
-        yield* set.remove(0, set.count);
+        expect(encodedReply(finished(set.slice(0, set.count)))).toEqual(encodedReply(plain));
+        for (const [place, scored] of plain.entries()) expect(set.rankOf(scored)).toBe(place);
+        expect(set.placeOfScore(limit, false)).toBe(plain.filter(({ score }) => score < limit).length);
+        expect(set.placeOfScore(limit, true)).toBe(plain.filter(({ score }) => score <= limit).length);
+        finished(set.remove(0, set.count));
       });
       expect(fields.fields.size).toBe(0);
     }),
@@ -71,24 +72,17 @@ test('whatever is done, members are in the order of their scores, and have these
 
 test('of a hundred thousand members a change touches a few fields', () => {
   const fields = new PlainFields();
-  const run = (work: (set: SortedSet) => Steps<void>): void =>
-    fields.run(function* () {
-      const set = yield* SortedSet.open(Buffer.from('key'));
-      yield* work(set);
-      yield* set.save();
-    });
-  run(function* (set) {
-    yield* set.fill(Array.from({ length: 100_000 }, (_, i) => ({ member: Buffer.from(`m${i}`), score: i })));
+  const run = (work: (set: SortedSet) => unknown): unknown => runOn(fields, work);
+  run((set) => {
+    finished(set.fill(Array.from({ length: 100_000 }, (_, i) => ({ member: Buffer.from(`m${i}`), score: i }))));
   });
   for (const work of [
     (set: SortedSet) => set.put({ member: Buffer.from('m5'), score: 70_000.5 }, 5),
-    (set: SortedSet) => set.remove(0, 1),
-    (set: SortedSet) => set.slice(50_000, 50_010),
+    (set: SortedSet) => finished(set.remove(0, 1)),
+    (set: SortedSet) => finished(set.slice(50_000, 50_010)),
   ]) {
     [fields.reads, fields.writtenBytes] = [0, 0];
-    run(function* (set) {
-      yield* work(set);
-    });
+    run(work);
     expect(fields.reads).toBeLessThanOrEqual(8);
     expect(fields.writtenBytes).toBeLessThan(8_000);
   }

@@ -3,7 +3,7 @@
  * group with number N has these fields:
  *
  *   'c' N := last ID(16) entries read + 1(varint; 0: unknown) next consumer number(varint) inline consumer*     (stream-consumers.ts)
- *   'o' N ':' ...      the pending entries, a sorted B-tree (order/counted-btree.ts) of ID(16) [delivery]
+ *   'o' N ':' ...      the pending entries, a sorted B-tree (counted-btree.ts) of ID(16) [delivery]
  *   'x' N ':' ...      their index by consumer, a sorted B-tree of consumer number(6) ID(16)
  *   'i' N ':' ID := delivery
  *   delivery := consumer number(varint) delivered ms(varint) deliveries(varint)
@@ -13,11 +13,13 @@
  * the new form when it is delivered again, and until its last old entry is gone, the entries of a consumer are found by
  * a scan of the group.
  */
-import { ByteReader } from '../../base/byte-reader.js';
-import { ByteWriter } from '../../base/byte-writer.js';
-import { bytesEqual, concatBytes, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { CountedBTree, ROOT_NAME } from '../../order/counted-btree.js';
-import { type CollectionDraft, fieldsWith, type Order, type Steps } from './collection-draft.js';
+import { ByteReader } from '../base/byte-reader.js';
+import { ByteWriter } from '../base/byte-writer.js';
+import { bytesEqual, concatBytes, EMPTY_BYTES, toLatin1 } from '../base/bytes.js';
+import type { Paced } from '../base/paced.js';
+import type { Fields } from '../store/keyspace.js';
+import { CountedBTree } from './counted-btree.js';
+import { fieldsWith } from './fields.js';
 import {
   byName,
   type Consumer,
@@ -46,10 +48,10 @@ export interface PendingQuery {
 }
 
 interface GroupDeps {
-  readonly draft: CollectionDraft;
+  readonly fields: Fields;
   readonly number: number;
-  readonly pending: Order;
-  readonly index: Order;
+  readonly pending: CountedBTree;
+  readonly index: CountedBTree;
   readonly consumers: Consumers;
   /** Whether the cluster version allows the indexed form. */
   readonly writesIndex: boolean;
@@ -74,13 +76,12 @@ export class Group {
     this.consumers = deps.consumers;
   }
 
-  static *open(draft: CollectionDraft, number: number, writesIndex: boolean): Steps<Group> {
-    yield* draft.read([`c${number}`, ...['o', 'x', 'u'].map((order) => `${order}${number}:${toLatin1(ROOT_NAME)}`)]);
-    const pending = yield* CountedBTree.open(fieldsWith(draft, `o${number}:`), { isSorted: true, keyBytes: ID_BYTES });
-    const index = yield* CountedBTree.open(fieldsWith(draft, `x${number}:`), { isSorted: true });
-    const consumers = yield* Consumers.open(draft, number, writesIndex);
-    const group = new Group({ draft, number, pending, index, consumers, writesIndex });
-    const state = yield* draft.get(group.stateName);
+  static open(fields: Fields, number: number, writesIndex: boolean): Group {
+    const pending = new CountedBTree(fieldsWith(fields, `o${number}:`), { isSorted: true, keyBytes: ID_BYTES });
+    const index = new CountedBTree(fieldsWith(fields, `x${number}:`), { isSorted: true });
+    const consumers = Consumers.open(fields, number, writesIndex);
+    const group = new Group({ fields, number, pending, index, consumers, writesIndex });
+    const state = fields.get(group.stateName);
     if (state !== undefined) group.decodeState(state);
     return group;
   }
@@ -89,56 +90,56 @@ export class Group {
     return this.deps.pending.count;
   }
 
-  *pendingOf(id: bigint): Steps<Pending | undefined> {
-    const { element } = yield* this.locate(id);
-    return element && (yield* this.pendingIn(element));
+  pendingOf(id: bigint): Pending | undefined {
+    const { element } = this.locate(id);
+    return element && this.pendingIn(element);
   }
 
   /** Makes an entry pending for a consumer, even if it is pending for another. */
-  *deliver({ id, consumer, deliveredMs, deliveries }: Pending): Steps<void> {
-    const { draft, pending, index, writesIndex } = this.deps;
-    const { place, element } = yield* this.locate(id);
-    if (element !== undefined) yield* this.removeAt(place, element);
+  *deliver({ id, consumer, deliveredMs, deliveries }: Pending): Paced<void> {
+    const { fields, pending, index, writesIndex } = this.deps;
+    const { place, element } = this.locate(id);
+    if (element !== undefined) this.removeAt(place, element);
     consumer.pending++;
     const delivery = new ByteWriter(16).varint(consumer.number).varint(deliveredMs).varint(deliveries).finish();
     if (writesIndex) {
       const key = indexKey(consumer, id);
-      yield* pending.insert(place, concatBytes([idBytes(id), delivery]));
-      yield* index.insert(yield* index.rankOf(key), key);
+      pending.insert(place, concatBytes([idBytes(id), delivery]));
+      index.insert(index.rankOf(key), key);
     } else {
-      yield* pending.insert(place, idBytes(id));
-      draft.set(this.deliveryName(idBytes(id)), delivery);
+      pending.insert(place, idBytes(id));
+      fields.set(this.deliveryName(idBytes(id)), delivery);
     }
     if (++this.changes % STRETCH === 0) yield;
   }
 
   /** Removes an entry from the pending ones. Returns false if it was not pending. */
-  *settle(id: bigint): Steps<boolean> {
-    const { place, element } = yield* this.locate(id);
+  *settle(id: bigint): Paced<boolean> {
+    const { place, element } = this.locate(id);
     if (element === undefined) return false;
-    yield* this.removeAt(place, element);
+    this.removeAt(place, element);
     if (++this.changes % STRETCH === 0) yield;
     return true;
   }
 
   /** Returns the IDs of the first and the last pending entry. At least one entry must be pending. */
-  *pendingBounds(): Steps<[first: bigint, last: bigint]> {
+  pendingBounds(): [first: bigint, last: bigint] {
     const { pending } = this.deps;
-    const [first = EMPTY_BYTES] = yield* pending.slice(0, 1);
-    const [last = EMPTY_BYTES] = yield* pending.slice(pending.count - 1, pending.count);
+    const first = pending.at(0) ?? EMPTY_BYTES;
+    const last = pending.at(pending.count - 1) ?? EMPTY_BYTES;
     return [idIn(first), idIn(last)];
   }
 
   /** Returns the consumers that have pending entries, sorted by name. */
-  *busyConsumers(): Steps<Consumer[]> {
+  *busyConsumers(): Paced<Consumer[]> {
     const { pending, index } = this.deps;
     if (index.count < pending.count) return (yield* this.consumers.all()).filter((each) => each.pending > 0);
     const busy: Consumer[] = [];
     for (let place = 0; place < index.count;) {
-      const [key = EMPTY_BYTES] = yield* index.slice(place, place + 1);
+      const key = index.at(place) ?? EMPTY_BYTES;
       const number = consumerNumberIn(key);
-      busy.push(yield* this.consumers.withNumber(number));
-      place = yield* index.rankOf(consumerKey(number + 1));
+      busy.push(this.consumers.withNumber(number));
+      place = index.rankOf(consumerKey(number + 1));
     }
     return busy.sort(byName);
   }
@@ -150,13 +151,13 @@ export class Group {
     count = Infinity,
     consumer,
     deliveredByMs = Infinity,
-  }: PendingQuery = {}): Steps<Pending[]> {
-    const { draft, pending, index } = this.deps;
-    const indexEnd = consumer && (yield* this.completeIndexEnd(consumer));
+  }: PendingQuery = {}): Paced<Pending[]> {
+    const { pending, index } = this.deps;
+    const indexEnd = consumer && this.completeIndexEnd(consumer);
     const usesIndex = consumer !== undefined && indexEnd !== undefined;
     const end = indexEnd ?? pending.count;
     const found: Pending[] = [];
-    let place = yield* usesIndex ? index.rankOf(indexKey(consumer, from)) : pending.rankOf(idBytes(from));
+    let place = usesIndex ? index.rankOf(indexKey(consumer, from)) : pending.rankOf(idBytes(from));
     // The first stretch is no longer than the result, which is enough unless a filter drops entries.
     for (
       let length = Math.min(count, STRETCH);
@@ -165,20 +166,20 @@ export class Group {
     ) {
       const behind = Math.min(end, place + length);
       const elements = yield* usesIndex ? this.indexedElements(place, behind) : pending.slice(place, behind);
-      yield* draft.read(elements.filter(isBareId).map((element) => this.deliveryName(element)));
       for (const element of elements) {
-        const [number, deliveredMs, deliveries] = yield* this.deliveryOf(element);
+        const [number, deliveredMs, deliveries] = this.deliveryOf(element);
         if (to < MAX_ID && idIn(element) > to) return found;
         if (deliveredMs > deliveredByMs || (consumer !== undefined && consumer.number !== number)) continue;
-        found.push({ id: idIn(element), consumer: yield* this.consumers.withNumber(number), deliveredMs, deliveries });
+        found.push({ id: idIn(element), consumer: this.consumers.withNumber(number), deliveredMs, deliveries });
         if (found.length === count) return found;
       }
+      if (place + length < end) yield;
     }
     return found;
   }
 
   /** Removes a consumer with its pending entries, and returns their number. */
-  *removeConsumer(consumer: Consumer): Steps<number> {
+  *removeConsumer(consumer: Consumer): Paced<number> {
     const { pending } = consumer;
     for (let from = 0n; consumer.pending > 0;) {
       const own = yield* this.findPending({ consumer, from, count: Math.min(consumer.pending, STRETCH) });
@@ -186,81 +187,81 @@ export class Group {
       for (const { id } of own) yield* this.settle(id);
       from = own.at(-1)?.id ?? from;
     }
-    yield* this.consumers.remove(consumer);
+    this.consumers.remove(consumer);
     return pending;
   }
 
   /** Deletes all fields. The object is not used afterwards. */
-  *clear(): Steps<void> {
-    const { draft, pending, index } = this.deps;
+  *clear(): Paced<void> {
+    const { fields, pending, index } = this.deps;
     if (index.count === pending.count) yield* pending.discard(0, pending.count);
     for (const element of yield* pending.remove(0, pending.count)) {
-      if (isBareId(element)) draft.delete(this.deliveryName(element));
+      if (isBareId(element)) fields.delete(this.deliveryName(element));
     }
     yield* index.discard(0, index.count);
     yield* this.consumers.clear();
     pending.save();
     index.save();
-    draft.delete(this.stateName);
+    fields.delete(this.stateName);
   }
 
   /** Writes the changes to the stream's buffered fields, which are saved afterwards. */
   save(): void {
-    const { draft, pending, index } = this.deps;
+    const { fields, pending, index } = this.deps;
     const writer = new ByteWriter().raw(idBytes(this.lastId)).varint((this.entriesRead ?? -1) + 1);
     this.consumers.save(writer);
     const state = writer.finish();
-    if (!bytesEqual(state, this.storedState)) draft.set(this.stateName, state);
+    if (!bytesEqual(state, this.storedState)) fields.set(this.stateName, state);
     this.storedState = state;
     pending.save();
     index.save();
   }
 
   /** Returns where a consumer's entries end in the index, or undefined if some of them are not indexed. */
-  private *completeIndexEnd({ number, pending }: Consumer): Steps<number | undefined> {
+  private completeIndexEnd({ number, pending }: Consumer): number | undefined {
     const { index } = this.deps;
-    const end = yield* index.rankOf(consumerKey(number + 1));
-    return end - (yield* index.rankOf(consumerKey(number))) === pending ? end : undefined;
+    const end = index.rankOf(consumerKey(number + 1));
+    return end - index.rankOf(consumerKey(number)) === pending ? end : undefined;
   }
 
   /** Returns the pending entries that a range of the index refers to. */
-  private *indexedElements(from: number, to: number): Steps<Uint8Array[]> {
+  private *indexedElements(from: number, to: number): Paced<Uint8Array[]> {
     const elements: Uint8Array[] = [];
     for (const key of yield* this.deps.index.slice(from, to)) {
-      const { element } = yield* this.locate(idIn(key.subarray(CONSUMER_KEY_BYTES)));
+      const { element } = this.locate(idIn(key.subarray(CONSUMER_KEY_BYTES)));
       if (element !== undefined) elements.push(element);
     }
     return elements;
   }
 
   /** Returns the rank that an ID has or would have among the pending entries, and its element if it is pending. */
-  private *locate(id: bigint): Steps<{ readonly place: number; readonly element: Uint8Array | undefined }> {
+  private locate(id: bigint): { readonly place: number; readonly element: Uint8Array | undefined } {
     const { pending } = this.deps;
-    const place = yield* pending.rankOf(idBytes(id));
-    const [element] = yield* pending.slice(place, place + 1);
+    const place = pending.rankOf(idBytes(id));
+    const element = pending.at(place);
     return { place, element: element !== undefined && idIn(element) === id ? element : undefined };
   }
 
-  private *removeAt(place: number, element: Uint8Array): Steps<void> {
-    const { draft, pending, index } = this.deps;
-    const { id, consumer } = yield* this.pendingIn(element);
+  private removeAt(place: number, element: Uint8Array): void {
+    const { fields, pending, index } = this.deps;
+    const { id, consumer } = this.pendingIn(element);
     consumer.pending--;
-    if (isBareId(element)) draft.delete(this.deliveryName(element));
+    if (isBareId(element)) fields.delete(this.deliveryName(element));
     else {
-      const indexPlace = yield* index.rankOf(indexKey(consumer, id));
-      yield* index.discard(indexPlace, indexPlace + 1);
+      const indexPlace = index.rankOf(indexKey(consumer, id));
+      index.removeAt(indexPlace);
     }
-    yield* pending.discard(place, place + 1);
+    pending.removeAt(place);
   }
 
-  private *pendingIn(element: Uint8Array): Steps<Pending> {
-    const [number, deliveredMs, deliveries] = yield* this.deliveryOf(element);
-    return { id: idIn(element), consumer: yield* this.consumers.withNumber(number), deliveredMs, deliveries };
+  private pendingIn(element: Uint8Array): Pending {
+    const [number, deliveredMs, deliveries] = this.deliveryOf(element);
+    return { id: idIn(element), consumer: this.consumers.withNumber(number), deliveredMs, deliveries };
   }
 
-  private *deliveryOf(element: Uint8Array): Steps<[consumer: number, deliveredMs: number, deliveries: number]> {
-    const { draft } = this.deps;
-    const bytes = isBareId(element) ? yield* draft.get(this.deliveryName(element)) : element.subarray(ID_BYTES);
+  private deliveryOf(element: Uint8Array): [consumer: number, deliveredMs: number, deliveries: number] {
+    const { fields } = this.deps;
+    const bytes = isBareId(element) ? fields.get(this.deliveryName(element)) : element.subarray(ID_BYTES);
     const reader = new ByteReader(bytes ?? EMPTY_BYTES);
     return [reader.varint(), reader.varint(), reader.varint()];
   }

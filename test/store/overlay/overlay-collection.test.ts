@@ -1,7 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import { COMMANDS as TABLE } from '../../../src/redis/commands/command-table.js';
+import { arg, CommandError } from '../../../src/redis/exec/command.js';
+import type { Handler } from '../../../src/redis/exec/handler.js';
+import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
+import { SortedSet } from '../../../src/types/sorted-set.js';
+import { EmptyCache } from '../../redis/scripts/empty-cache.js';
 import { runs } from '../../support/effort.js';
-import { EmptyCache } from '../scripts/empty-cache.js';
 
 const KEYS = ['a', 'b', 'c'];
 /** K: a key; N: a small number; V: a value, of which a few fill a page; I: the name of an entry, mostly a higher one than before. */
@@ -48,5 +54,36 @@ test.each(COMMANDS)('commands like %s come to the same in one script as each in 
       );
     }),
     { numRuns: runs(60) },
+  );
+});
+
+/** Writes many pages and fields, and fails before it saves them. */
+const failsHalfway: Handler = ({ keyspace }, args) => {
+  const set = SortedSet.open(keyspace, arg(args, 0));
+  const first = set.at(0);
+  if (first !== undefined) set.removeOne(first);
+  for (let score = 0; score < 500; score++) set.put({ member: Buffer.from(`unsaved ${score}`), score }, undefined);
+  throw new CommandError('ERR halfway');
+};
+
+test.each([
+  ['is missing', [], []],
+  ['is stored', ['ZADD a 1 x 2 y'], []],
+  ['was created by the same script', [], ['ZADD a 1 x 2 y']],
+  ['was changed by the same script', ['ZADD a 1 x 2 y'], ['ZADD a 0 w', 'ZREM a y']],
+])('a failed command leaves no unsaved changes in a collection that %s', (_, stored, before) => {
+  const after = ['EXISTS a', 'ZCARD a', 'ZSCORE a x', 'ZADD a 3 z', 'ZRANGE a 0 -1 WITHSCORES'];
+  const outcome = (handler: Handler): unknown => {
+    const table = new Map([...TABLE].map(([name, each]) => [name, name === 'zincrby' ? { ...each, handler } : each]));
+    const cache = Object.assign(new EmptyCache(), { engine: new ScriptRunner(table, NULL_LOGGER) });
+    cache.run(CALLS, { keys: KEYS, args: stored });
+    const replies = cache.run(CALLS, { keys: KEYS, args: [...before, 'ZINCRBY a 1 x', ...after] });
+    expect(replies).toContain('ERR halfway');
+    return [replies, cache.answer({ type: 'get', key: Buffer.from('a'), hash: { type: 'all', of: 'zset' } })];
+  };
+  expect(outcome(failsHalfway)).toEqual(
+    outcome(() => {
+      throw new CommandError('ERR halfway');
+    }),
   );
 });

@@ -3,18 +3,20 @@
  * command reads and writes only the consumers that it concerns. The group with number N has these fields:
  *
  *   'n' N ':' name := consumer
- *   'u' N ':' ...      a sorted B-tree (order/counted-btree.ts) of number(6 bytes) name, which lists the consumers and finds one by its number
+ *   'u' N ':' ...      a sorted B-tree (counted-btree.ts) of number(6 bytes) name, which lists the consumers and finds one by its number
  *   consumer := number(varint) length(varint) name seen ms(varint) active ms(varint) pending(varint)
  *
  * Earlier versions keep all consumers inline, in the state field of the group. Both forms are read, also side by side,
  * and each command that names a consumer moves a bounded number of inline ones to their own fields.
  */
-import { ByteReader } from '../../base/byte-reader.js';
-import { ByteWriter } from '../../base/byte-writer.js';
-import { bytesEqual, concatBytes, toLatin1 } from '../../base/bytes.js';
-import { DcacheError } from '../../base/errors.js';
-import { CountedBTree } from '../../order/counted-btree.js';
-import { type Fields, fieldsWith, type Order, type Steps } from './collection-draft.js';
+import { ByteReader } from '../base/byte-reader.js';
+import { ByteWriter } from '../base/byte-writer.js';
+import { bytesEqual, concatBytes, toLatin1 } from '../base/bytes.js';
+import { DcacheError } from '../base/errors.js';
+import type { Paced } from '../base/paced.js';
+import type { Fields } from '../store/keyspace.js';
+import { CountedBTree } from './counted-btree.js';
+import { fieldsWith } from './fields.js';
 
 export interface Consumer {
   readonly number: number;
@@ -26,7 +28,7 @@ export interface Consumer {
 }
 
 export const CONSUMER_KEY_BYTES = 6;
-/** The number of inline consumers that one command moves, and the number of records read per request. */
+/** The number of inline consumers that one command moves, and the number of records read between two pauses. */
 const BATCH = 128;
 
 /** Encodes a consumer's number as bytes that sort in numeric order. */
@@ -49,81 +51,81 @@ export class Consumers {
   /** The stored record of each consumer that has a field; undefined until a new one is saved. */
   private readonly stored = new Map<Consumer, Uint8Array | undefined>();
   private readonly records: Fields;
-  private readonly directory: Order;
+  private readonly directory: CountedBTree;
   private readonly writesRecords: boolean;
 
-  private constructor(records: Fields, directory: Order, writesRecords: boolean) {
+  private constructor(records: Fields, directory: CountedBTree, writesRecords: boolean) {
     this.records = records;
     this.directory = directory;
     this.writesRecords = writesRecords;
   }
 
   /** @param writesRecords Whether the cluster version allows the form with a field for each consumer. */
-  static *open(draft: Fields, group: number, writesRecords: boolean): Steps<Consumers> {
+  static open(fields: Fields, group: number, writesRecords: boolean): Consumers {
     const options = { isSorted: true, keyBytes: CONSUMER_KEY_BYTES };
-    const directory = yield* CountedBTree.open(fieldsWith(draft, `u${group}:`), options);
-    return new Consumers(fieldsWith(draft, `n${group}:`), directory, writesRecords);
+    const directory = new CountedBTree(fieldsWith(fields, `u${group}:`), options);
+    return new Consumers(fieldsWith(fields, `n${group}:`), directory, writesRecords);
   }
 
   get count(): number {
     return this.inline.size + this.directory.count;
   }
 
-  *find(name: Uint8Array): Steps<Consumer | undefined> {
+  find(name: Uint8Array): Consumer | undefined {
     const known = this.byName.get(toLatin1(name));
     if (known !== undefined || this.directory.count === 0) return known;
-    const record = yield* this.records.get(toLatin1(name));
+    const record = this.records.get(toLatin1(name));
     if (record === undefined) return undefined;
     const consumer = this.remember(decodeConsumer(new ByteReader(record)));
     this.stored.set(consumer, record);
     return consumer;
   }
 
-  *findOrCreate(name: Uint8Array, nowMs: number): Steps<Consumer> {
-    let consumer = yield* this.find(name);
+  findOrCreate(name: Uint8Array, nowMs: number): Consumer {
+    let consumer = this.find(name);
     if (consumer === undefined) {
       consumer = this.remember({ number: this.nextNumber++, name, seenMs: nowMs, activeMs: 0, pending: 0 });
       this.inline.add(consumer);
     }
-    if (this.writesRecords) yield* this.moveInlineToRecords();
+    if (this.writesRecords) this.moveInlineToRecords();
     return consumer;
   }
 
   /** Returns the consumer with this number, which owns a pending entry. */
-  *withNumber(number: number): Steps<Consumer> {
+  withNumber(number: number): Consumer {
     const known = this.byNumber.get(number);
     if (known !== undefined) return known;
-    const place = yield* this.directory.rankOf(consumerKey(number));
-    const [element] = yield* this.directory.slice(place, place + 1);
-    const consumer = element && (yield* this.find(element.subarray(CONSUMER_KEY_BYTES)));
+    const place = this.directory.rankOf(consumerKey(number));
+    const element = this.directory.at(place);
+    const consumer = element && this.find(element.subarray(CONSUMER_KEY_BYTES));
     if (consumer?.number !== number) throw new DcacheError('INTERNAL', 'the consumer of a pending entry is missing');
     return consumer;
   }
 
   /** Returns all consumers, sorted by name. */
-  *all(): Steps<Consumer[]> {
+  *all(): Paced<Consumer[]> {
     for (let place = 0; place < this.directory.count; place += BATCH) {
       const elements = yield* this.directory.slice(place, place + BATCH);
       const names = elements.map((element) => element.subarray(CONSUMER_KEY_BYTES));
-      yield* this.records.read(names.map((name) => toLatin1(name)));
-      for (const name of names) yield* this.find(name);
+      for (const name of names) this.find(name);
+      if (place + BATCH < this.directory.count) yield;
     }
     return [...this.byNumber.values()].sort(byName);
   }
 
   /** Removes a consumer that has no pending entries. */
-  *remove(consumer: Consumer): Steps<void> {
+  remove(consumer: Consumer): void {
     this.byName.delete(toLatin1(consumer.name));
     this.byNumber.delete(consumer.number);
     if (this.inline.delete(consumer)) return;
     this.stored.delete(consumer);
     this.records.delete(toLatin1(consumer.name));
-    const place = yield* this.directory.rankOf(consumerKey(consumer.number));
-    yield* this.directory.discard(place, place + 1);
+    const place = this.directory.rankOf(consumerKey(consumer.number));
+    this.directory.removeAt(place);
   }
 
   /** Deletes all fields. The object is not used afterwards. */
-  *clear(): Steps<void> {
+  *clear(): Paced<void> {
     for (const element of yield* this.directory.remove(0, this.directory.count)) {
       this.records.delete(toLatin1(element.subarray(CONSUMER_KEY_BYTES)));
     }
@@ -151,10 +153,10 @@ export class Consumers {
     this.directory.save();
   }
 
-  private *moveInlineToRecords(): Steps<void> {
+  private moveInlineToRecords(): void {
     for (const consumer of [...this.inline].slice(-BATCH)) {
       const key = consumerKey(consumer.number);
-      yield* this.directory.insert(yield* this.directory.rankOf(key), concatBytes([key, consumer.name]));
+      this.directory.insert(this.directory.rankOf(key), concatBytes([key, consumer.name]));
       this.inline.delete(consumer);
       this.stored.set(consumer, undefined);
     }

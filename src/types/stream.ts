@@ -1,20 +1,19 @@
 /**
  * Stores a stream, with its entries in ID order.
  *
- *   element := ID(16 bytes) (length(varint) bytes)*             in the B-tree (order/counted-btree.ts): fields and values
+ *   element := ID(16 bytes) (length(varint) bytes)*             in the B-tree (counted-btree.ts): fields and values
  *   's' := last ID(16) last deleted ID(16) added(varint) [stamp(8)]
  *   'g' := next number(varint) (number(varint) length(varint) name)*         groups (stream-group.ts)
  *
  * From cluster version 7 on every change of the entries or counters draws a new random stamp, and a change of groups
  * does not. WATCH compares it, because consumers must not abort a transaction that watches their stream.
  */
-import { ByteReader } from '../../base/byte-reader.js';
-import { ByteWriter } from '../../base/byte-writer.js';
-import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { type CollectionDraft, openCollection, type Order, type Steps } from './collection-draft.js';
-import { CountedBTree, ROOT_NAME } from '../../order/counted-btree.js';
-import { announce, mapPaced } from '../exec/pacing.js';
-import type { HandlerContext } from '../exec/plan.js';
+import { ByteReader } from '../base/byte-reader.js';
+import { ByteWriter } from '../base/byte-writer.js';
+import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../base/bytes.js';
+import { announce, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
+import { CountedBTree } from './counted-btree.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
@@ -45,7 +44,18 @@ export function stampIn(state: Uint8Array | null | undefined): Uint8Array | unde
 
 export const entryBytes = ({ content }: Entry): number => content.reduce((sum, { length }) => sum + length, ID_BYTES);
 
-export class Stream {
+/** What a command that writes to a stream supplies. */
+export interface StreamWriter {
+  /** Whether the cluster version allows the stored form that has indexed groups and a content stamp. */
+  readonly indexesGroups: boolean;
+  /** Returns a number from 0 up to but excluding 1. */
+  readonly random: () => number;
+}
+
+const BY_ID = { isSorted: true, keyBytes: ID_BYTES };
+const decode = (fields: CollectionFields): Stream => new Stream(fields);
+
+export class Stream implements OpenCollection {
   readonly key: Uint8Array;
   lastId = 0n;
   deletedId = 0n;
@@ -53,56 +63,58 @@ export class Stream {
   added = 0;
   /** Whether the stream exists, which it may without entries. */
   isThere = false;
-  /** Exposed only for `openCollection`. */
-  readonly draft: CollectionDraft;
-  readonly order: Order;
+  private readonly fields: CollectionFields;
+  private readonly tree: CountedBTree;
   private readonly groupNumbers = new Map<string, number>();
   private nextGroup = 0;
-  private indexesGroups = false;
+  private writer: StreamWriter | undefined;
 
-  private constructor(draft: CollectionDraft, order: Order) {
-    this.key = draft.key;
-    this.draft = draft;
-    this.order = order;
-  }
-
-  /** @param forms Which stored forms may be written. A read-only command omits it. */
-  static *open(key: Uint8Array, forms?: Pick<HandlerContext, 'indexesGroups'>): Steps<Stream> {
-    const stream = yield* openCollection(key, 'stream', Stream.read);
-    stream.indexesGroups = forms?.indexesGroups === true;
-    return stream;
-  }
-
-  private static *read(this: void, draft: CollectionDraft): Steps<Stream> {
-    yield* draft.read([STATE, GROUPS, toLatin1(ROOT_NAME)]);
-    const stream = new Stream(draft, yield* CountedBTree.open(draft, { isSorted: true, keyBytes: ID_BYTES }));
-    const state = yield* draft.get(STATE);
-    if (state === undefined) return stream;
-    stream.isThere = true;
+  constructor(fields: CollectionFields, writer?: StreamWriter) {
+    this.key = fields.key;
+    this.fields = fields;
+    this.writer = writer;
+    this.tree = new CountedBTree(fields, BY_ID);
+    const state = fields.get(STATE);
+    if (state === undefined) return;
+    this.isThere = true;
     const reader = new ByteReader(state);
-    [stream.lastId, stream.deletedId] = [idIn(reader.raw(ID_BYTES)), idIn(reader.raw(ID_BYTES))];
-    stream.added = reader.varint();
-    const groups = yield* draft.get(GROUPS);
-    if (groups !== undefined) stream.readGroups(new ByteReader(groups));
+    [this.lastId, this.deletedId] = [idIn(reader.raw(ID_BYTES)), idIn(reader.raw(ID_BYTES))];
+    this.added = reader.varint();
+    const groups = fields.get(GROUPS);
+    if (groups !== undefined) this.readGroups(new ByteReader(groups));
+  }
+
+  /** @param writer A read-only command omits it. */
+  static open(keyspace: Keyspace, key: Uint8Array, writer?: StreamWriter): Stream {
+    const stream = keyspace.open(key, 'stream', decode);
+    stream.writer = writer;
     return stream;
+  }
+
+  get isReusable(): boolean {
+    return this.tree.isReusable;
+  }
+
+  private get indexesGroups(): boolean {
+    return this.writer?.indexesGroups === true;
   }
 
   get length(): number {
-    return this.order.count;
+    return this.tree.count;
   }
 
   /** Returns the ID of the first entry, or 0 if there is none. */
-  *firstId(): Steps<bigint> {
-    const [first] = yield* this.order.slice(0, 1);
+  firstId(): bigint {
+    const first = this.tree.at(0);
     return first === undefined ? 0n : idIn(first);
   }
 
-  *add({ id, content }: Entry): Steps<void> {
+  add({ id, content }: Entry): void {
     const writer = new ByteWriter(SLAB.take(content.reduce((sum, { length }) => sum + length + 8, ID_BYTES))).raw(
       idBytes(id),
     );
     for (const part of content) writer.lengthAndBytes(part);
-    yield* this.order.insert(this.length, writer.written());
+    this.tree.insert(this.length, writer.written());
     this.lastId = id;
     this.added++;
   }
@@ -111,12 +123,12 @@ export class Stream {
    * Returns up to `count` entries with IDs from `from` to `to` inclusive. If reversed, it returns the last ones, newest
    * first.
    */
-  *range(from: bigint, to: bigint, count = Infinity, isReversed = false): Steps<Entry[]> {
-    const first = yield* this.rankOf(from);
-    const end = to >= MAX_ID ? this.length : yield* this.rankOf(to + 1n);
+  *range(from: bigint, to: bigint, count = Infinity, isReversed = false): Paced<Entry[]> {
+    const first = this.rankOf(from);
+    const end = to >= MAX_ID ? this.length : this.rankOf(to + 1n);
     const [begin, behind] = isReversed ? [Math.max(first, end - count), end] : [first, Math.min(end, first + count)];
     yield* announce(behind - begin);
-    const entries = yield* mapPaced(yield* this.order.slice(begin, behind), entryIn);
+    const entries = yield* mapPaced(yield* this.tree.slice(begin, behind), entryIn);
     return isReversed ? entries.reverse() : entries;
   }
 
@@ -124,65 +136,79 @@ export class Stream {
    * Returns up to `count` entries from a position on. It stops with the entry that reaches `maxBytes`, so it returns at
    * least one if there is one.
    */
-  *entriesAt(from: number, count: number, maxBytes: number): Steps<Entry[]> {
+  *entriesAt(from: number, count: number, maxBytes: number): Paced<Entry[]> {
     const entries: Entry[] = [];
     const end = Math.min(from + count, this.length);
     for (let place = from, bytes = 0; place < end;) {
-      const { page, first } = yield* this.order.pageAt(place);
+      const { page, first } = this.tree.pageAt(place);
       for (; place < end && place - first < page.length; place++) {
         const element = page.element(place - first);
         entries.push(entryIn(element));
         bytes += element.length;
         if (bytes >= maxBytes) return entries;
+        if (entries.length % ITEMS_A_PIECE === 0) yield;
       }
     }
     return entries;
   }
 
   /** Returns undefined if there is no such entry. */
-  *find(id: bigint): Steps<Entry | undefined> {
-    const place = yield* this.rankOf(id);
-    const [element] = yield* this.order.slice(place, place + 1);
+  find(id: bigint): Entry | undefined {
+    const place = this.rankOf(id);
+    const element = this.tree.at(place);
     return element !== undefined && idIn(element) === id ? entryIn(element) : undefined;
   }
 
   /** Returns the number of entries with a lower ID. */
-  rankOf(id: bigint): Steps<number> {
-    return this.order.rankOf(idBytes(id));
+  rankOf(id: bigint): number {
+    return this.tree.rankOf(idBytes(id));
   }
 
-  removeFirst(count: number): Steps<number> {
-    return this.order.discard(0, count);
+  removeFirst(count: number): Paced<number> {
+    return this.tree.discard(0, count);
   }
 
   /** Removes an entry. Returns false if it did not exist. */
-  *remove(id: bigint): Steps<boolean> {
-    const place = yield* this.rankOf(id);
-    const [found] = yield* this.order.slice(place, place + 1);
+  remove(id: bigint): boolean {
+    const place = this.rankOf(id);
+    const found = this.tree.at(place);
     if (found === undefined || idIn(found) !== id) return false;
-    yield* this.order.remove(place, place + 1);
+    this.tree.removeAt(place);
     if (id > this.deletedId) this.deletedId = id;
     return true;
+  }
+
+  /** Returns the number of entries ever added up to that ID, or undefined if that cannot be determined. */
+  entriesUpTo(id: bigint): number | undefined {
+    const { added, length, lastId, deletedId } = this;
+    if (added === 0) return 0;
+    if (length === 0 && id <= lastId) return added;
+    if (id !== 0n && id < deletedId) return undefined;
+    if (id === lastId) return added;
+    if (id > lastId) return undefined;
+    const first = this.firstId();
+    if (deletedId !== 0n && deletedId >= first) return undefined;
+    return id < first ? added - length : id === first ? added - length + 1 : undefined;
   }
 
   get groupNames(): readonly Uint8Array[] {
     return [...this.groupNumbers.keys()].map((name) => Buffer.from(name, 'latin1'));
   }
 
-  *group(name: Uint8Array): Steps<Group | undefined> {
+  group(name: Uint8Array): Group | undefined {
     const number = this.groupNumbers.get(toLatin1(name));
-    return number === undefined ? undefined : yield* Group.open(this.draft, number, this.indexesGroups);
+    return number === undefined ? undefined : Group.open(this.fields, number, this.indexesGroups);
   }
 
-  *createGroup(name: Uint8Array): Steps<Group> {
+  createGroup(name: Uint8Array): Group {
     const number = this.nextGroup++;
     this.groupNumbers.set(toLatin1(name), number);
     this.writeGroups();
-    return yield* Group.open(this.draft, number, this.indexesGroups);
+    return Group.open(this.fields, number, this.indexesGroups);
   }
 
-  *removeGroup(name: Uint8Array): Steps<boolean> {
-    const group = yield* this.group(name);
+  *removeGroup(name: Uint8Array): Paced<boolean> {
+    const group = this.group(name);
     if (group === undefined) return false;
     yield* group.clear();
     this.groupNumbers.delete(toLatin1(name));
@@ -190,20 +216,20 @@ export class Stream {
     return true;
   }
 
-  *save(): Steps<void> {
+  save(): void {
     const { lastId, deletedId, added } = this;
     const state = new ByteWriter(SLAB.take(4 * ID_BYTES)).raw(idBytes(lastId)).raw(idBytes(deletedId)).varint(added);
-    const old = (yield* this.draft.get(STATE)) ?? EMPTY_BYTES;
+    const old = this.fields.get(STATE) ?? EMPTY_BYTES;
     const hasSameCounters = bytesEqual(old.subarray(0, state.length), state.written());
     const stampBytes = this.indexesGroups ? STAMP_BYTES : 0;
     const hasStamp = old.length > state.length;
-    if (!hasSameCounters || (hasStamp ? !this.order.isSaved : stampBytes > 0)) {
-      for (let i = 0; i < stampBytes; i++) state.uint8(Math.floor(Math.random() * 256));
-      this.draft.set(STATE, state.written());
+    if (!hasSameCounters || (hasStamp ? !this.tree.isSaved : stampBytes > 0)) {
+      for (let i = 0; i < stampBytes; i++) state.uint8(Math.floor((this.writer?.random() ?? 0) * 256));
+      this.fields.set(STATE, state.written());
     }
     this.isThere = true;
-    this.order.save();
-    yield* this.draft.save();
+    this.tree.save();
+    this.fields.save();
   }
 
   private readGroups(reader: ByteReader): void {
@@ -217,7 +243,7 @@ export class Stream {
   private writeGroups(): void {
     const writer = new ByteWriter().varint(this.nextGroup);
     for (const [name, number] of this.groupNumbers) writer.varint(number).lengthAndBytes(Buffer.from(name, 'latin1'));
-    this.draft.set(GROUPS, writer.finish());
+    this.fields.set(GROUPS, writer.finish());
   }
 }
 

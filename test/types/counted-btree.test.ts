@@ -1,51 +1,23 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { finished } from '../../src/base/paced.js';
 import { Prng } from '../../src/base/prng.js';
-import { CountedBTree, type OrderedOptions } from '../../src/order/counted-btree.js';
+import { CountedBTree, type OrderedOptions } from '../../src/types/counted-btree.js';
+import { PlainFields } from './plain-fields.js';
 
-type Work<Result> = (
-  ordered: CountedBTree<string, Uint8Array | undefined>,
-) => Generator<string, Result, Uint8Array | undefined>;
+type Work<Result> = (ordered: CountedBTree) => Result;
 
-/** Pages in a Map. */
-class PlainFields {
-  readonly fields = new Map<string, Uint8Array>();
-  reads = 0;
-  writes = 0;
-  writtenBytes = 0;
-
-  *get(name: string): Generator<string, Uint8Array | undefined, Uint8Array | undefined> {
-    this.reads++;
-    return yield name;
-  }
-
-  set(name: string, value: Uint8Array): void {
-    this.writes++;
-    this.writtenBytes += value.length;
-    this.fields.set(name, value);
-  }
-
-  delete(name: string): void {
-    this.fields.delete(name);
-  }
-}
-
-/** A command of its own: nothing is known of the one before. */
+/** Runs one command, which knows nothing of the one before. */
 function run<Result>(fields: PlainFields, options: OrderedOptions, work: Work<Result>): Result {
-  const steps = (function* () {
-    const ordered = yield* CountedBTree.open(fields, options);
-    const result = yield* work(ordered);
-    ordered.save();
-    return result;
-  })();
-  let next = steps.next();
-  while (next.done !== true) next = steps.next(fields.fields.get(next.value));
-  return next.value;
+  const ordered = new CountedBTree(fields, options);
+  const result = work(ordered);
+  ordered.save();
+  return result;
 }
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
-const all: Work<string[]> = function* (ordered) {
-  return (yield* ordered.slice(0, ordered.count)).map(text);
+const all: Work<string[]> = (ordered) => {
+  return finished(ordered.slice(0, ordered.count)).map(text);
 };
 
 const someStep = fc.oneof(
@@ -64,27 +36,27 @@ test('places are those of a plain list, whatever is inserted and removed', () =>
       const fields = new PlainFields();
       const plain: string[] = [];
       for (const step of steps) {
-        run(fields, options, function* (ordered) {
+        run(fields, options, (ordered) => {
           expect(ordered.count).toBe(plain.length);
           if (step.type === 'insert') {
             const at = step.at % (plain.length + 1);
-            yield* ordered.insert(at, Buffer.from(step.text));
+            ordered.insert(at, Buffer.from(step.text));
             plain.splice(at, 0, step.text);
           } else if (step.type === 'push') {
             for (let i = 0; i < step.count; i++) {
-              yield* ordered.insert(step.isFront ? 0 : ordered.count, Buffer.from(`${i}`));
+              ordered.insert(step.isFront ? 0 : ordered.count, Buffer.from(`${i}`));
               plain.splice(step.isFront ? 0 : plain.length, 0, `${i}`);
             }
           } else if (plain.length > 0) {
             const at = step.at % plain.length;
-            const removed = yield* ordered.remove(at, at + step.count);
+            const removed = finished(ordered.remove(at, at + step.count));
             expect(removed.map(text)).toEqual(plain.splice(at, step.count));
           }
         });
         expect(run(fields, options, all)).toEqual(plain);
       }
-      run(fields, options, function* (ordered) {
-        yield* ordered.remove(0, ordered.count);
+      run(fields, options, (ordered) => {
+        finished(ordered.remove(0, ordered.count));
       });
       expect(fields.fields.size).toBe(0);
     }),
@@ -100,11 +72,11 @@ test('sorted elements are found by themselves', () => {
       for (const [isGoing, word] of steps) {
         const element = Buffer.from(word);
         const place = plain.filter((other) => Buffer.compare(other, element) < 0).length;
-        run(fields, options, function* (ordered) {
-          expect(yield* ordered.rankOf(element)).toBe(place);
+        run(fields, options, (ordered) => {
+          expect(ordered.rankOf(element)).toBe(place);
           const isThere = plain[place]?.equals(element) === true;
-          if (isThere && isGoing) yield* ordered.remove(place, place + 1);
-          if (!isThere && !isGoing) yield* ordered.insert(place, element);
+          if (isThere && isGoing) finished(ordered.remove(place, place + 1));
+          if (!isThere && !isGoing) ordered.insert(place, element);
         });
         plain = plain.filter((other) => !other.equals(element) || !isGoing);
         if (!isGoing && !plain.some((other) => other.equals(element)))
@@ -118,15 +90,15 @@ test('sorted elements are found by themselves', () => {
 test('with a hundred thousand elements a change reads and writes a few pages, and a queue has full ones', () => {
   const fields = new PlainFields();
   const options = { isSorted: false };
-  run(fields, options, function* (ordered) {
-    for (let i = 0; i < 100_000; i++) yield* ordered.insert(ordered.count, Buffer.from(`element ${i}`));
+  run(fields, options, (ordered) => {
+    for (let i = 0; i < 100_000; i++) ordered.insert(ordered.count, Buffer.from(`element ${i}`));
   });
   const bytes = [...fields.fields.values()].reduce((sum, { length }) => sum + length, 0);
   expect(bytes).toBeLessThan(100_000 * 15 * 1.1);
   [fields.reads, fields.writtenBytes] = [0, 0];
-  const at = run(fields, options, function* (ordered) {
-    yield* ordered.insert(50_000, Buffer.from('new'));
-    return (yield* ordered.slice(50_000, 50_002)).map(text);
+  const at = run(fields, options, (ordered) => {
+    ordered.insert(50_000, Buffer.from('new'));
+    return finished(ordered.slice(50_000, 50_002)).map(text);
   });
   expect(at).toEqual(['new', 'element 50000']);
   expect(fields.reads).toBeLessThanOrEqual(4);
@@ -134,11 +106,11 @@ test('with a hundred thousand elements a change reads and writes a few pages, an
   fields.writes = 0;
   for (let i = 0; i < 500; i++) {
     run(fields, options, (ordered) => ordered.insert(0, Buffer.from(`element ${i}`)));
-    run(fields, options, (ordered) => ordered.remove(ordered.count - 1, ordered.count));
+    run(fields, options, (ordered) => finished(ordered.remove(ordered.count - 1, ordered.count)));
   }
   expect(fields.writes / 1_000).toBeLessThan(2.1);
   fields.reads = 0;
-  expect(run(fields, options, (ordered) => ordered.discard(10, 90_010))).toBe(90_000);
+  expect(run(fields, options, (ordered) => finished(ordered.discard(10, 90_010)))).toBe(90_000);
   expect(fields.reads).toBeLessThan(30);
 });
 
@@ -149,13 +121,13 @@ test('sorted elements are found in a high order that loses stretches anywhere, a
   for (let step = 0; step < 6_000; step++) {
     const key = `${1_000 + prng.below(9_000)}`;
     const place = plain.filter((other) => other < key).length;
-    run(fields, options, function* (ordered) {
-      expect(yield* ordered.rankOf(Buffer.from(key))).toBe(place);
+    run(fields, options, (ordered) => {
+      expect(ordered.rankOf(Buffer.from(key))).toBe(place);
       if (prng.chance(1, 12)) {
         const [from, count] = [prng.pick([0, place, place]), prng.below(20)];
-        expect(yield* ordered.discard(from, from + count)).toBe(plain.splice(from, count).length);
+        expect(finished(ordered.discard(from, from + count))).toBe(plain.splice(from, count).length);
       } else if (plain[place]?.startsWith(key) !== true) {
-        yield* ordered.insert(place, Buffer.from(`${key} more`));
+        ordered.insert(place, Buffer.from(`${key} more`));
         plain.splice(place, 0, `${key} more`);
       }
     });
@@ -163,23 +135,18 @@ test('sorted elements are found in a high order that loses stretches anywhere, a
   expect(run(fields, options, all)).toEqual(plain);
 });
 
-test('a long stretch is asked for by the branch, and no page beyond it', () => {
-  const asked: (readonly string[])[] = [];
-  const fields = Object.assign(new PlainFields(), {
-    *read(names: readonly string[]): Generator<string, void, unknown> {
-      asked.push(names);
-      yield* names;
-    },
-  });
+test('a long range is read without the pages beyond it', () => {
+  const fields = new PlainFields();
   const options = { isSorted: false };
   const numbers = Array.from({ length: 20_000 }, (_, i) => `element ${i}`);
-  run(fields, options, function* (ordered) {
-    for (const [i, number] of numbers.entries()) yield* ordered.insert(i, Buffer.from(number));
+  run(fields, options, (ordered) => {
+    for (const [i, number] of numbers.entries()) ordered.insert(i, Buffer.from(number));
   });
   fields.reads = 0;
-  const some = run(fields, options, (ordered) => ordered.slice(5_000, 15_000));
+  const some = run(fields, options, (ordered) => finished(ordered.slice(5_000, 15_000)));
   expect(some.map(text)).toEqual(numbers.slice(5_000, 15_000));
-  expect(asked.length).toBeLessThan(10);
-  expect(asked.flat().length).toBeGreaterThan(fields.reads - 15);
-  expect(asked.flat().length).toBeLessThan(fields.reads);
+  const readsOfHalf = fields.reads;
+  fields.reads = 0;
+  run(fields, options, all);
+  expect(readsOfHalf).toBeLessThan(0.6 * fields.reads);
 });

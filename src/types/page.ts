@@ -43,6 +43,17 @@ export class Page {
     return this.content.subarray(this.itemAt(index), this.startOf(index + 1));
   }
 
+  /** Appends views of the elements from `from` up to but excluding `to`, each without its first `skippedBytes`. */
+  collect(from: number, to: number, skippedBytes: number, found: Uint8Array[]): void {
+    const { content, starts } = this;
+    // The constructor is faster than `subarray`, which looks up the species and the buffer each time.
+    const { buffer, byteOffset } = content;
+    for (let i = from; i < to; i++) {
+      const start = behindNumber(content, starts[i] ?? 0) + skippedBytes;
+      found.push(new Uint8Array(buffer, byteOffset + start, (starts[i + 1] ?? 0) - start));
+    }
+  }
+
   /** Returns whether the element at `index` has these bytes. */
   equals(index: number, element: Uint8Array): boolean {
     const start = this.itemAt(index);

@@ -1,17 +1,15 @@
-/** Tests arbitrary schedules of a connection's requests against the rules in the header of ordered-requests.ts. */
+/** Tests arbitrary schedules of a connection's requests against the rules in the header of key-order.ts. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { KeyOrder, type Touch } from '../../../src/redis/exec/ordered-requests.js';
+import { KeyOrder, type Touch } from '../../../src/redis/exec/key-order.js';
 
 interface Work {
   readonly id: number;
-  /** Undefined: all keys. A set: one write to several keys. */
-  readonly key: number | Set<number> | undefined;
+  /** Undefined: all keys. */
+  readonly key: number | undefined;
   readonly touch: Touch;
   state: 'waits' | 'begun' | 'placed' | 'over';
 }
-
-const keysOf = ({ key }: Work): readonly number[] => (typeof key === 'number' ? [key] : [...(key ?? [])]);
 
 /** Begins work in an order and ends it in another, and notes what went on. */
 class Connection {
@@ -31,7 +29,6 @@ class Connection {
       if (placedAtOnce) this.place(work);
     };
     if (key === undefined) this.order.enterAsBarrier(begin);
-    else if (key instanceof Set) this.order.enterAll(key, begin);
     else this.order.enter(key, touch, begin);
     return work;
   }
@@ -47,7 +44,6 @@ class Connection {
     const wasPlaced = work.state === 'placed';
     work.state = 'over';
     if (work.key === undefined) this.order.aloneOver();
-    else if (work.key instanceof Set) this.order.allOver(work.key);
     else this.order.over(work.key, work.touch, wasPlaced);
   }
 
@@ -57,7 +53,7 @@ class Connection {
       const isInProgress = before.state === 'waits' || before.state === 'begun';
       const concernsAll = work.key === undefined || before.key === undefined;
       if (concernsAll && before.state !== 'over') this.report(work, before);
-      if (!keysOf(work).some((key) => keysOf(before).includes(key)) || !isInProgress) continue;
+      if (work.key !== before.key || !isInProgress) continue;
       const readsTogether = work.touch === 'reads' && before.touch === 'reads' && before.state === 'begun';
       if (!readsTogether) this.report(work, before);
     }
@@ -70,14 +66,12 @@ class Connection {
 
 const someStep = fc.oneof(
   { weight: 6, arbitrary: fc.record({ does: fc.constantFrom('reads', 'writes', 'writesAtOnce'), key: fc.nat(2) }) },
-  { weight: 3, arbitrary: fc.record({ does: fc.constant('writesSeveral'), key: fc.nat(8) }) },
   { weight: 1, arbitrary: fc.record({ does: fc.constant('alone'), key: fc.constant(0) }) },
   { weight: 8, arbitrary: fc.record({ does: fc.constantFrom('place', 'end'), key: fc.nat() }) },
 );
 
 function play(connection: Connection, { does, key }: { does: string; key: number }): void {
   if (does === 'alone') return void connection.enter(undefined, 'writes');
-  if (does === 'writesSeveral') return void connection.enter(new Set([key % 3, Math.floor(key / 3)]), 'writes');
   if (does === 'reads') return void connection.enter(key, 'reads');
   if (does === 'writes' || does === 'writesAtOnce') {
     return void connection.enter(key, 'writes', does === 'writesAtOnce');
@@ -113,14 +107,6 @@ describe('does not wait without need', () => {
     connection.enter(1, 'writes');
     connection.enter(2, 'writes');
     expect(states(connection)).toEqual(['begun', 'begun']);
-  });
-
-  test('for keys that a write to several keys does not name', () => {
-    const connection = new Connection();
-    connection.enter(1, 'writes');
-    connection.enter(new Set([2, 3]), 'writes');
-    connection.enter(4, 'writes');
-    expect(states(connection)).toEqual(['begun', 'begun', 'begun']);
   });
 
   test('for the answer of a write that is placed', () => {

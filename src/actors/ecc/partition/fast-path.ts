@@ -1,0 +1,82 @@
+/**
+ * The fast path for reads of collections and for lone commands on them. Like that of GET (partition-service.ts), it
+ * applies only if nothing has to be waited for: no segment rebuild, removal of an expired key or, for a read, commit or
+ * invalidation.
+ */
+import { encodeValues } from '../../../store/hashes/hash-answers.js';
+import type { ReadKey } from '../../../store/overlay/overlay-key.js';
+import type { KeyReply, KvReply, ReadReply } from '../../../store/requests.js';
+import { type FastRequest, KeyNeeded, type LoneResult, type ScriptedTransaction } from '../../../store/scripts.js';
+import type { PartitionServiceDeps } from './partition-deps.js';
+
+/** A larger reply takes the slow path, which accounts for its memory. */
+const MOST_BYTES = 64 * 1024;
+
+const NO_REPLIES: readonly KeyReply[] = [];
+
+export class FastPath {
+  private readonly deps: PartitionServiceDeps;
+  private nowMs = 0;
+
+  constructor(deps: PartitionServiceDeps) {
+    this.deps = deps;
+  }
+
+  /** Returns undefined if the request needs the slow path. The caller checks that this node may serve reads. */
+  tryRead(request: FastRequest): KvReply | undefined {
+    const { primary, holds, clock } = this.deps;
+    const tag = primary.store.partition.keyTag(request.key);
+    if (holds?.recalls.concern(tag) === true || primary.uncommittedIndexOf(tag) > primary.commitIndex) return undefined;
+    this.nowMs = clock.timeMs();
+    if (request.type === 'transaction') {
+      const result = request.script.readsOnly ? this.tryCommand(request, this.nowMs) : undefined;
+      return result && { type: 'transaction', replies: NO_REPLIES, encodedReply: result.encodedReply };
+    }
+    if (request.type === 'inspect') return this.tryKey(request);
+    const { key, hash } = request;
+    if (hash?.type !== 'fields') return undefined;
+    const found = this.tryKey({ type: 'inspect', key, opens: true });
+    if (found?.type !== 'inspect') return undefined;
+    const { reader, version } = found;
+    if (!found.found) return { type: 'get', value: null, version };
+    if (reader === undefined || found.of !== (hash.of ?? 'hash')) return undefined;
+    const values: (Uint8Array | undefined)[] = [];
+    let bytes = 0;
+    for (const name of hash.names) {
+      const value = reader.field(name);
+      bytes += value?.length ?? 0;
+      if (value === undefined || bytes > MOST_BYTES) return undefined;
+      values.push(value ?? undefined);
+    }
+    return { type: 'get', value: encodeValues(values), version };
+  }
+
+  /**
+   * Runs a lone command on the newest state, and returns its write without executing it. Returns undefined if it needs
+   * the slow path.
+   */
+  tryCommand(request: ScriptedTransaction, nowMs: number): LoneResult | undefined {
+    const { scripts, primary } = this.deps;
+    this.nowMs = nowMs;
+    try {
+      return scripts?.runLone(request, this.read, nowMs - primary.store.clockOffsetMs);
+    } catch (error) {
+      if (error instanceof KeyNeeded) return undefined;
+      throw error;
+    }
+  }
+
+  private readonly read: ReadKey = (request) => {
+    const reply = this.tryKey(request);
+    if (reply === undefined) throw new KeyNeeded(request.key, request);
+    return reply;
+  };
+
+  private tryKey(request: Parameters<ReadKey>[0]): ReadReply | undefined {
+    const { primary, decisions } = this.deps;
+    const { store } = primary;
+    if (decisions.segmentsNeeded(request).length > 0) return undefined;
+    if (store.values.expiringBytes > 0 && store.lookUp(request.key, this.nowMs) === 'expired') return undefined;
+    return decisions.read(request, this.nowMs);
+  }
+}

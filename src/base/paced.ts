@@ -1,0 +1,75 @@
+/**
+ * Paces work on very many items by marking points at which it can yield to other work. A caller that must run
+ * atomically resumes immediately, and work on few items never pauses.
+ */
+
+/** A generator that yields wherever it may be interrupted. */
+export type Paced<Result> = Generator<undefined, Result, undefined>;
+
+/** The number of items between two pauses: a millisecond or two of work, even before the code is JIT-compiled. */
+export const ITEMS_A_PIECE = 2_000;
+/** More items than a command with a non-atomic fallback processes in one step (redis/scripts/script-runner.ts). */
+const MANY_ITEMS = 30_000;
+
+export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) => unknown): Paced<void> {
+  let count = 0;
+  for (const item of items) {
+    take(item);
+    if (++count % ITEMS_A_PIECE === 0) yield;
+  }
+}
+
+/**
+ * Pauses as often as work on this many items would, before any is done, so that a caller with a multi-step fallback can
+ * give up at no cost.
+ */
+export function* announce(items: number): Paced<void> {
+  if (items < MANY_ITEMS) return;
+  for (let left = items; left > 0; left -= ITEMS_A_PIECE) yield;
+}
+
+/** Works like `announce` followed by `work`, and costs nothing for few items. */
+export function announced<Result>(items: number, work: Paced<Result>): Paced<Result> {
+  return items < MANY_ITEMS ? work : afterAnnouncing(items, work);
+}
+
+function* afterAnnouncing<Result>(items: number, work: Paced<Result>): Paced<Result> {
+  yield* announce(items);
+  return yield* work;
+}
+
+export function* mapPaced<Item, Made>(items: Iterable<Item>, make: (item: Item) => Made): Paced<Made[]> {
+  const made: Made[] = [];
+  for (const item of items) if (made.push(make(item)) % ITEMS_A_PIECE === 0) yield;
+  return made;
+}
+
+export function* filterPaced<Item>(items: Iterable<Item>, stays: (item: Item) => boolean): Paced<Item[]> {
+  const kept: Item[] = [];
+  yield* forEachPaced(items, (item) => stays(item) && kept.push(item));
+  return kept;
+}
+
+/** Sorts with a stable merge sort. */
+export function* sortPaced<Item>(items: readonly Item[], compare: (a: Item, b: Item) => number): Paced<Item[]> {
+  if (items.length <= ITEMS_A_PIECE) return items.toSorted(compare);
+  const half = items.length >> 1;
+  const lower = yield* sortPaced(items.slice(0, half), compare);
+  yield;
+  const upper = yield* sortPaced(items.slice(half), compare);
+  let [i, j] = [0, 0];
+  return yield* mapPaced(items, () => {
+    const [one, other] = [lower[i] as Item, upper[j] as Item];
+    const isLower = j === upper.length || (i < lower.length && compare(one, other) <= 0);
+    if (isLower) i++;
+    else j++;
+    return isLower ? one : other;
+  });
+}
+
+/** Runs all pieces without pausing. */
+export function finished<Result>(pieces: Generator<undefined, Result, undefined>): Result {
+  let next = pieces.next();
+  while (next.done !== true) next = pieces.next();
+  return next.value;
+}

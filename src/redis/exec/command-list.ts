@@ -1,0 +1,116 @@
+/** Runs the commands of a transaction in sequence on an overlay of their keys. */
+import { bytesEqual } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
+import { valuesIn } from '../../store/hashes/hash-answers.js';
+import type { Script } from '../../store/requests.js';
+import type { ScriptAnswer } from '../../store/scripts.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { List } from '../../types/list.js';
+import { SortedSet } from '../../types/sorted-set.js';
+import { stampIn, STATE_NAME } from '../../types/stream.js';
+import { writtenInPieces } from '../resp/large-replies.js';
+import { type Reply, replyBytes, writtenReply } from '../resp/replies.js';
+import { type CommandList, encodeReplies, listedScriptIn, type WatchedKey } from '../scripts/program.js';
+import type { Executor } from './executor.js';
+
+/** The maximum overhead of a result, in addition to its replies. */
+const ANSWER_OVERHEAD_BYTES = 64 * 1024;
+const COMMANDS_A_SLICE = 64;
+
+/** Runs a script on the same overlay as the commands, and returns its encoded reply. */
+export type RunScript = (script: Script, keys: readonly Uint8Array[]) => Uint8Array;
+
+export interface ListRun {
+  readonly executor: Executor;
+  readonly runScript: RunScript;
+  readonly watch: KeyWatch | undefined;
+}
+
+export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnswer {
+  try {
+    if (isOutdated(run, list)) return { encodedReply: encodeReplies('changed'), isStopped: false };
+    let left: number = LIMITS.maxTransactionBytes;
+    const replies: Uint8Array[] = [];
+    for (const words of list.commands) {
+      const reply = scriptReply(run, words) ?? run.executor.execute(words);
+      left -= replyBytes(reply);
+      if (left < 0) return tooLarge();
+      replies.push(writtenReply(reply, list.protocol));
+    }
+    return answerOf(replies, LIMITS.maxForwardedBytes - ANSWER_OVERHEAD_BYTES);
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
+    throw error;
+  }
+}
+
+/**
+ * Works like `runCommands`, in time slices. The replies of consumer commands are bounded by the delivery quota instead.
+ */
+export function* runCommandsTimeSliced(run: ListRun, list: CommandList<Buffer>): Paced<ScriptAnswer> {
+  try {
+    if (isOutdated(run, list)) return { encodedReply: encodeReplies('changed'), isStopped: false };
+    // A lone command has no other way to read a collection that is too large to fetch.
+    const mostBytes = list.commands.length === 1 ? LIMITS.maxDeliveredBytes : LIMITS.maxTransactionBytes;
+    let bytes = 0;
+    const replies: Uint8Array[] = [];
+    for (const words of list.commands) {
+      const reply = scriptReply(run, words) ?? (yield* run.executor.executePaced(words));
+      bytes += replyBytes(reply);
+      if (bytes > mostBytes + run.executor.quota.bytes) return tooLarge();
+      replies.push(writtenReply(yield* writtenInPieces(reply, list.protocol), list.protocol));
+      if (replies.length % COMMANDS_A_SLICE === 0) yield;
+    }
+    return { ...answerOf(replies, LIMITS.maxValueBytes), events: run.executor.events ?? [] };
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
+    throw error;
+  }
+}
+
+/** Runs a list entry that is a script. Returns undefined if the entry is a plain command. */
+function scriptReply({ runScript }: ListRun, words: readonly Uint8Array[]): Reply | undefined {
+  const listed = listedScriptIn(words);
+  return listed && { type: 'written', bytes: runScript(listed.script, listed.keys) };
+}
+
+function isOutdated(run: ListRun, { watched, yields }: CommandList): boolean {
+  if (!watched.every((seen) => isUnchanged(run.executor, seen))) return true;
+  return yields !== undefined && isReservedForWaiters(run, yields);
+}
+
+function isUnchanged({ overlay }: Executor, watched: WatchedKey): boolean {
+  if (watched.stamp === undefined) return overlay.isUnchanged(watched);
+  const { key } = watched;
+  const found = overlay.execute({ type: 'inspect', key });
+  const state = overlay.execute({ type: 'get', key, hash: { type: 'fields', names: [STATE_NAME], of: 'stream' } });
+  if (found.type !== 'inspect' || state.type !== 'get') return false;
+  const stamp = stampIn(valuesIn(state.value, 1)[0]);
+  return stamp !== undefined && bytesEqual(stamp, watched.stamp) && found.expiresAtMs === watched.expiresAtMs;
+}
+
+/** @param maxBytes The most that the link to the requesting node can carry. */
+function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswer {
+  const encodedReply = encodeReplies(replies);
+  return encodedReply.length > maxBytes ? tooLarge() : { encodedReply, isStopped: false };
+}
+
+/** Returns whether the first non-empty key has no more elements than there are clients blocked on it. */
+function isReservedForWaiters({ executor, watch }: ListRun, keys: readonly Uint8Array[]): boolean {
+  if (watch === undefined || keys.every((key) => watch.takersOf(key) === 0)) return false;
+  for (const key of keys) {
+    const { found, of } = executor.ask({ type: 'inspect', key });
+    if (!found) continue;
+    if (of !== 'list' && of !== 'zset') return false;
+    return (
+      (of === 'list' ? List.open(executor, key).length : SortedSet.open(executor, key).count) <= watch.takersOf(key)
+    );
+  }
+  return false;
+}
+
+function tooLarge(): ScriptAnswer {
+  return { encodedReply: encodeReplies('tooLarge'), isStopped: true };
+}

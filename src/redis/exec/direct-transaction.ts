@@ -1,0 +1,63 @@
+/**
+ * Runs several direct commands atomically, as one transaction of the store. It needs no overlay, and in raft mode it
+ * cannot conflict with other writes, because it is decided when its log entry is applied.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Ask } from '../../service/ask.js';
+import { isStorableKey, type KeyReply, type KeyRequest, type SeenKey } from '../../store/requests.js';
+import { CommandError } from '../exec/command.js';
+import { replyFrom, requestsOf } from '../exec/direct-command.js';
+import { failureReply } from '../resp/error-replies.js';
+import type { Reply } from '../resp/replies.js';
+import type { QueuedCommand } from '../server/redis-client.js';
+import { keysAmong } from './key-arguments.js';
+
+/** Returns whether the command can be part of a direct transaction. */
+export function isDirectCall({ command, args }: QueuedCommand): boolean {
+  return command.isDirect === true && keysAmong(command, args).every(isStorableKey);
+}
+
+/** @param queued Direct commands whose keys are all in the same hash slot. */
+export async function runDirectTransaction(
+  ask: Ask,
+  queued: readonly QueuedCommand[],
+  unchanged: readonly SeenKey[],
+): Promise<readonly Reply[] | 'changed' | 'tooLarge'> {
+  const parts = queued.map(validRequestsOf);
+  const requests = parts.flat();
+  const key = (requests[0] ?? unchanged[0])?.key;
+  if (requests.length > LIMITS.maxTransactionRequests) return 'tooLarge';
+  let replies: readonly KeyReply[] | null = [];
+  try {
+    const answer = key && (await ask({ type: 'transaction', key, unchanged, requests }));
+    if (answer?.type === 'transaction') ({ replies } = answer);
+  } catch (error) {
+    // With watched keys there is no fallback, and the store's error names the size.
+    if (unchanged.length === 0 && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
+    throw error;
+  }
+  if (replies === null) return 'changed';
+  const outcomes = replies.map((reply) =>
+    reply.type === 'rejected' ? new DcacheError(reply.code, reply.message) : reply,
+  );
+  let next = 0;
+  return queued.map(({ command, args }, i) => {
+    const own = outcomes.slice(next, (next += parts[i]?.length ?? 0));
+    try {
+      return replyFrom(command, args, own);
+    } catch (error) {
+      return failureReply(error, true);
+    }
+  });
+}
+
+/** A command with invalid arguments makes no requests, and fails again when its reply is built. */
+function validRequestsOf({ command, args }: QueuedCommand): readonly KeyRequest[] {
+  try {
+    return requestsOf(command, args);
+  } catch (error) {
+    if (error instanceof CommandError || error instanceof DcacheError) return [];
+    throw error;
+  }
+}

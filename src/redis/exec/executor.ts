@@ -1,0 +1,340 @@
+/**
+ * Executes commands on an overlay, at the node that owns their keys. It is the context of every handler that runs
+ * there, for a lone command as for a transaction or a script, and also answers a few commands that have no keys.
+ */
+import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
+import { mayUseKey } from '../../cluster/users/users.js';
+import type { Collection } from '../../store/collection.js';
+import { namesOf } from '../../store/commands/change-hash.js';
+import { nameOf } from '../../store/databases.js';
+import type { AnswerTo, CollectionFields, Keyspace, OpenCollection, RequestOfType } from '../../store/keyspace.js';
+import type { KeyListener, TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
+import {
+  checkKey,
+  type EventClass,
+  isStorableKey,
+  type KeyEvent,
+  type KeyReply,
+  type KeyRequest,
+  requestBytes,
+} from '../../store/requests.js';
+import type { BuiltKeys } from '../../store/scripts.js';
+import { eventsOf } from '../../store/watch/key-events.js';
+import { unsupportedReason } from '../commands/unsupported-commands.js';
+import { failureReply } from '../resp/error-replies.js';
+import { OK, type Reply, replyBytes } from '../resp/replies.js';
+import type { KeyLists } from '../scripts/key-lists.js';
+import type { OnWrite } from '../scripts/memory-claim.js';
+import { type ScriptScope, textOf } from '../scripts/program.js';
+import type { PublishedMessage } from '../scripts/published.js';
+import { arg, type Command, CommandError, hasArity, waysTogether } from './command.js';
+import { databaseNumber, NOT_YET } from './database-number.js';
+import type { DeliveryQuota } from './delivery-quota.js';
+import { type CommandContext, isPaced } from './handler.js';
+import { inDatabase, keysAmong } from './key-arguments.js';
+import { mayCreateKeys } from './unstorable-keys.js';
+
+interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
+  /** The database for subsequent commands. A script may select another one. */
+  database: number;
+  readonly isHere: BuiltKeys;
+  /** Returns the key lists for KEYS. */
+  readonly lists: () => KeyLists;
+}
+
+export interface ExecutorDeps {
+  /** The commands by lower-case name. */
+  readonly table: ReadonlyMap<string, Command>;
+  readonly overlay: TransactionOverlay;
+  readonly nowMs: number;
+  readonly quota: DeliveryQuota;
+  readonly indexesGroups: boolean;
+  /** The declared keys, in the store's form. */
+  readonly keys: readonly { readonly key: Uint8Array }[];
+  /** Set for a script that may also use undeclared keys. */
+  readonly scope: WiderScope | undefined;
+  readonly isReadOnly: boolean;
+  /** If set, a command that is too large aborts all of them instead of producing an error reply. */
+  readonly refusesLarge: boolean;
+  /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
+  readonly published: PublishedMessage[] | undefined;
+  /** Collects keyspace events. Undefined if there are no subscribers. */
+  readonly events: KeyEvent[] | undefined;
+  readonly onWrite: OnWrite;
+  /** Called with the number of bytes that a command processed, and the approximate number of fields. */
+  readonly onBytes: (bytes: number, fields: number) => void;
+  /** See `KeyListener`. If omitted, no large string is read. */
+  readonly admitsLargeString?: (bytes: number) => boolean;
+  /** Called at each pause of a command that runs without time slicing. */
+  readonly onPause: (() => void) | undefined;
+}
+
+const USUAL_FIELD_BYTES = 32;
+/** Up to this many declared keys are searched linearly. */
+const FEW_KEYS = 4;
+
+/** The commands on the whole keyspace, which are useless where only a few keys are available. */
+const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
+const READ_ONLY = 'ERR Write commands are not allowed from read-only scripts.';
+
+export class Executor implements CommandContext, Keyspace, KeyListener {
+  readonly keyspace: Keyspace = this;
+  readonly random = Math.random;
+  readonly nowMs: number;
+  readonly quota: DeliveryQuota;
+  readonly indexesGroups: boolean;
+  readonly overlay: TransactionOverlay;
+  readonly events: KeyEvent[] | undefined;
+  private readonly deps: ExecutorDeps;
+  private declaredNames: ReadonlySet<string> | undefined;
+  /** The running command, and the bytes of the values that it has read. */
+  private command: Command | undefined;
+  private readBytes = 0;
+  /** The index of the running command's first event, and the keys that it has deleted, in Latin-1. */
+  private firstEvent = 0;
+  private deleted: Set<string> | undefined;
+
+  constructor(deps: ExecutorDeps) {
+    this.deps = deps;
+    this.nowMs = Math.floor(deps.nowMs);
+    this.quota = deps.quota;
+    this.indexesGroups = deps.indexesGroups;
+    this.overlay = deps.overlay;
+    this.events = deps.events;
+  }
+
+  readonly notify = (of: EventClass, name: string, key: Uint8Array): void => {
+    this.events?.push({ of, name, key });
+  };
+
+  /** Emits `new` before the command's other events for the key, unless the command only replaces the key. */
+  onCreated(key: Uint8Array): void {
+    const { events } = this;
+    if (events === undefined || this.deleted?.has(textOf(key)) === true) return;
+    // A storing command emits its event before it writes.
+    const last = events.length > this.firstEvent ? events.at(-1) : undefined;
+    const isAnnounced = last !== undefined && bytesEqual(last.key, key);
+    events.splice(events.length - (isAnnounced ? 1 : 0), 0, { of: 'n', name: 'new', key });
+  }
+
+  onDeleted(key: Uint8Array): void {
+    if (this.events !== undefined) (this.deleted ??= new Set()).add(textOf(key));
+  }
+
+  admitsLargeString(bytes: number): boolean {
+    return this.deps.admitsLargeString?.(bytes) === true;
+  }
+
+  /**
+   * Executes a command. A failure is returned as an error reply.
+   * @param words The command's name and arguments.
+   */
+  execute(words: readonly Buffer[]): Reply {
+    try {
+      const result = this.begin(words);
+      if (!isPaced(result)) return this.end(result);
+      let next = result.next();
+      for (; next.done !== true; next = result.next()) this.deps.onPause?.();
+      return this.end(next.value);
+    } catch (error) {
+      return this.failed(error);
+    }
+  }
+
+  /** Works like `execute`, but yields at the handler's pauses. */
+  *executePaced(words: readonly Buffer[]): Paced<Reply> {
+    try {
+      const result = this.begin(words);
+      return this.end(isPaced(result) ? yield* result : result);
+    } catch (error) {
+      return this.failed(error);
+    }
+  }
+
+  ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
+    this.requireUsable(request.key);
+    const reply = this.overlay.execute(request);
+    this.deps.onBytes(handledBytes(this.overlay, request, reply), fieldsHandled(request, reply));
+    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+    if (this.command?.isDirect === true && this.events !== undefined) {
+      for (const event of eventsOf(request, reply, this.nowMs))
+        if (event.name !== 'expired' || this.deleted?.has(textOf(event.key)) === true) this.events.push(event);
+    }
+    // MGET may name one value many times.
+    if (reply.type === 'get' && this.command?.isDirect === true) this.countRead(reply.value?.length ?? 0);
+    // A request is answered in kind.
+    return reply as AnswerTo<Type>;
+  }
+
+  open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
+    this.requireUsable(key);
+    return this.overlay.open(key, of, decode);
+  }
+
+  private begin(words: readonly Buffer[]): Reply | Paced<Reply> {
+    const command = this.commandOf(words);
+    const { handler } = command;
+    if (handler === undefined) return this.withoutKeys(command.name, words.slice(1));
+    const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
+    this.command = command;
+    this.readBytes = 0;
+    this.firstEvent = this.events?.length ?? 0;
+    this.deleted = undefined;
+    this.overlay.meter = this.deps;
+    this.overlay.listener = this;
+    // A command that is refused for one of its keys must not have written to another.
+    if (command.isDirect === true && command.keys[1] < 0)
+      for (const key of keysAmong(command, args)) this.requireUsable(key);
+    return handler(this, args);
+  }
+
+  /** @throws DeliveryTooLarge if the reply of a consumer command exceeds the quota. */
+  private end(reply: Reply): Reply {
+    if (this.command?.delivers !== undefined) this.quota.onDelivered(replyBytes(reply));
+    this.command = undefined;
+    this.overlay.endCommand();
+    return reply;
+  }
+
+  private failed(error: unknown): Reply {
+    // After a defect or a stack overflow the overlay may be half changed.
+    if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
+    if (this.deps.refusesLarge && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') throw error;
+    this.command = undefined;
+    this.overlay.endCommand();
+    return failureReply(error, true);
+  }
+
+  /** @throws CommandError if the command is unknown, has the wrong arity or writes in a read-only script. */
+  private commandOf(words: readonly Buffer[]): Command {
+    const { table, isReadOnly, onWrite } = this.deps;
+    const name = textOf(words[0] ?? EMPTY_BYTES);
+    const command = table.get(name) ?? table.get(name.toLowerCase());
+    if (command === undefined) {
+      const reason = unsupportedReason(name.toLowerCase());
+      const suffix = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
+      throw new CommandError(`ERR Unknown Redis command called from script${suffix}`);
+    }
+    if (!hasArity(command, words.length)) {
+      throw new CommandError('ERR Wrong number of args calling Redis command from script');
+    }
+    if (command.flags.includes('write')) {
+      if (isReadOnly) throw new CommandError(READ_ONLY);
+      onWrite(command, words);
+    }
+    return command;
+  }
+
+  private countRead(bytes: number): void {
+    const most = LIMITS.maxScriptMemoryBytes;
+    this.readBytes += bytes;
+    // The size of a single value has been checked by the overlay.
+    if (this.readBytes > Math.max(most, bytes))
+      throw new DcacheError('VALUE_TOO_LARGE', `the values have more than ${most} bytes`);
+  }
+
+  /**
+   * Checks that a key may be used. A key that a script builds must be in the same hash slot as its declared keys, and is
+   * checked against its user's permissions.
+   * @throws CommandError or KeyNeeded
+   */
+  private requireUsable(key: Uint8Array): void {
+    const {
+      command,
+      deps: { scope },
+    } = this;
+    if (!isStorableKey(key)) {
+      if (command !== undefined && command.isDirect !== true && mayCreateKeys(command)) checkKey(key);
+      return;
+    }
+    if (scope !== undefined && mayUseKey(scope, nameOf(key)) && scope.isHere(key)) return;
+    if (this.isDeclared(key)) return;
+    const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
+    if (scope === undefined) {
+      throw new CommandError(
+        `ERR the script uses the undeclared key '${name}': pass all keys after numkeys, as in EVAL script 1 ` +
+          `${name}, and read them from KEYS`,
+      );
+    }
+    if (!mayUseKey(scope, nameOf(key))) throw new CommandError(`NOPERM the user may not use the key "${name}"`);
+    throw elsewhere(name, scope.isCluster);
+  }
+
+  private isDeclared(key: Uint8Array): boolean {
+    const { keys } = this.deps;
+    if (keys.length <= FEW_KEYS) return keys.some((declared) => bytesEqual(declared.key, key));
+    this.declaredNames ??= new Set(keys.map((declared) => textOf(declared.key)));
+    return this.declaredNames.has(textOf(key));
+  }
+
+  private withoutKeys(name: string, args: readonly Buffer[]): Reply {
+    const {
+      nowMs,
+      deps: { scope, onBytes },
+    } = this;
+    switch (name) {
+      case 'select':
+        return this.select(arg(args, 0));
+      case 'ping':
+        return args[0] ?? { type: 'status', text: 'PONG' };
+      case 'echo':
+        return args[0] ?? null;
+      case 'time':
+        return [String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)];
+      case 'publish':
+      case 'spublish':
+        return this.publish(name, args);
+    }
+    if (name === 'keys' && scope !== undefined) {
+      return scope.lists().find({ database: scope.database, pattern: arg(args, 0) }, (names) => onBytes(0, names));
+    }
+    if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
+    throw new CommandError(`ERR ${name.toUpperCase()} operates on all keys; call it outside the script`);
+  }
+
+  /** Selects the database for the rest of the script. */
+  private select(index: Buffer): Reply {
+    const { scope } = this.deps;
+    const database = databaseNumber(index);
+    if (database > 0 && scope?.isCluster !== false) {
+      throw new CommandError(`ERR ${scope === undefined ? NOT_YET : 'SELECT is not allowed in cluster mode'}`);
+    }
+    if (scope !== undefined) scope.database = database;
+    return OK;
+  }
+
+  /** Queues a message and replies 0, since the number of recipients is not known yet. */
+  private publish(name: string, args: readonly Buffer[]): Reply {
+    const { published, isReadOnly } = this.deps;
+    if (isReadOnly) throw new CommandError(READ_ONLY);
+    if (published === undefined) throw new CommandError('ERR This Redis command is not allowed from script');
+    published.push({ isSharded: name === 'spublish', channel: arg(args, 0), data: arg(args, 1) });
+    return 0;
+  }
+}
+
+function fieldsHandled(request: KeyRequest, reply: KeyReply): number {
+  if (request.type === 'change-hash')
+    return request.change.type === 'set' ? request.change.fields.length : namesOf(request.change).length;
+  if (request.type !== 'get' || request.hash === undefined || reply.type !== 'get') return 0;
+  return request.hash.type === 'fields' ? request.hash.names.length : (reply.value?.length ?? 0) / USUAL_FIELD_BYTES;
+}
+
+function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {
+  if (request.type === 'change-hash') return requestBytes(request);
+  if (reply.type === 'append' || reply.type === 'overwrite') return reply.valueBytes;
+  if (request.type !== 'get' || reply.type !== 'get') return 0;
+  if (request.range === undefined) return reply.value?.length ?? 0;
+  // For a part of a value all of it is looked at, unless it is large.
+  const whole = overlay.execute({ type: 'inspect', key: request.key });
+  const bytes = whole.type === 'inspect' ? whole.valueBytes : 0;
+  return bytes > LIMITS.maxTransactionBytes ? (reply.value?.length ?? 0) : bytes;
+}
+
+function elsewhere(name: string, isCluster: boolean): CommandError {
+  const problem = `CROSSSLOT the script uses the key '${name}', which is not in the hash slot of its declared keys`;
+  return new CommandError(`${problem}: ${waysTogether(isCluster)}`);
+}

@@ -1,0 +1,74 @@
+/**
+ * Defines a command as one function from a context and arguments to a reply. The same function serves a lone command,
+ * EXEC and `redis.call` (docs/internals/architecture.md).
+ */
+import { finished, type Paced } from '../../base/paced.js';
+import type { Keyspace } from '../../store/keyspace.js';
+import { ALWAYS, type EventClass } from '../../store/requests.js';
+import type { StreamWriter } from '../../types/stream.js';
+import type { Reply } from '../resp/replies.js';
+import type { DeliveryQuota } from './delivery-quota.js';
+
+export interface CommandContext extends StreamWriter {
+  readonly keyspace: Keyspace;
+  /** The wall-clock time in ms since 1970. It stands still during a script or transaction. */
+  readonly nowMs: number;
+  readonly quota: Pick<DeliveryQuota, 'grant'>;
+  /** Emits a keyspace event, which is published once the command's writes are committed. */
+  readonly notify: (of: EventClass, name: string, key: Uint8Array) => void;
+}
+
+/**
+ * A command whose work is unbounded is a generator, which yields only to pause. A handler may run more than once, and
+ * may throw a CommandError.
+ * @param args The arguments without the name, with keys in the store's form.
+ */
+export type Handler = (context: CommandContext, args: readonly Buffer[]) => Reply | Paced<Reply>;
+
+export function isPaced(result: Reply | Paced<Reply>): result is Paced<Reply> {
+  return typeof result === 'object' && result !== null && 'next' in result;
+}
+
+/** Runs a handler's result to the end without pausing. */
+export function replyOf(result: Reply | Paced<Reply>): Reply {
+  return isPaced(result) ? finished(result) : result;
+}
+
+/** Returns the context for a handler that runs away from its keys. It has no delivery limit and emits no events. */
+export function remoteContext(keyspace: Keyspace): CommandContext {
+  return {
+    keyspace,
+    get nowMs() {
+      return Date.now();
+    },
+    quota: { grant: (wanted) => wanted },
+    indexesGroups: false,
+    random: Math.random,
+    notify: () => undefined,
+  };
+}
+
+/** Emits the event of a command that has removed elements, and `del` if they were the last ones. */
+export function notifyRemoval(
+  context: CommandContext,
+  of: EventClass,
+  name: string,
+  key: Uint8Array,
+  left: number,
+): void {
+  context.notify(of, name, key);
+  if (left === 0) context.notify('g', 'del', key);
+}
+
+/** Deletes the destination of a command such as SUNIONSTORE, and emits the event for a result of `count` elements. */
+export function clearDestination(
+  context: CommandContext,
+  of: EventClass,
+  name: string,
+  key: Uint8Array,
+  count: number,
+): void {
+  const { deleted } = context.keyspace.ask({ type: 'delete', key, condition: ALWAYS });
+  if (count > 0) context.notify(of, name, key);
+  else if (deleted) context.notify('g', 'del', key);
+}

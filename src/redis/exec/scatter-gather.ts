@@ -1,0 +1,197 @@
+/**
+ * Runs a command that cannot execute where its keys are, because they are in different hash slots or it touches too
+ * much data. The handler runs on this node. What it asks for and is not here yet counts as missing, and is fetched
+ * before the handler runs again, until a run lacks nothing. The command is therefore not atomic, but each collection is
+ * read at a single point in time, and a stored result is written atomically.
+ */
+import { assert } from '../../base/assert.js';
+import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { LargeMap } from '../../base/large-map.js';
+import { mapPaced } from '../../base/paced.js';
+import type { Ask, KvAnswer } from '../../service/ask.js';
+import { readInPages } from '../../service/whole-collections.js';
+import type { Collection } from '../../store/collection.js';
+import { SCAN_END } from '../../store/hashes/buckets.js';
+import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import {
+  type AnswerTo,
+  type CollectionFields,
+  type Keyspace,
+  type OpenCollection,
+  placeholderFor,
+  type RequestOfType,
+} from '../../store/keyspace.js';
+import { ALWAYS, type FieldQuery, FOREVER, type GetRequest, type KeyRequest } from '../../store/requests.js';
+import { MemoryFields } from '../../types/fields.js';
+import { putCollection } from '../collections/put-collection.js';
+import { joined, writtenInPieces } from '../resp/large-replies.js';
+import type { Protocol, Reply } from '../resp/replies.js';
+import { type Handler, isPaced, remoteContext } from './handler.js';
+import { forEachKey } from './multi-key.js';
+import { Pace } from './pacing.js';
+
+/** The number of random buckets fetched at first. It doubles whenever they run out. */
+const FIRST_SAMPLES = 256;
+
+/** Aborts a run that cannot get further without what it has asked for. */
+class NotFetched extends Error {}
+
+/** The new content of the one key that a command replaces. */
+interface Replacement {
+  readonly key: Uint8Array;
+  of?: Collection;
+  fields?: MemoryFields | readonly Field[];
+}
+
+/**
+ * @param ask Sends requests, once it is this command's turn to run.
+ * @param handler Must either write nothing, or delete a key and then fill it.
+ */
+export async function scatterGather(
+  ask: Ask,
+  handler: Handler,
+  args: readonly Buffer[],
+  protocol: Protocol,
+): Promise<Reply> {
+  const pace = new Pace();
+  const keyspace = new GatheredKeyspace(ask, pace);
+  const context = remoteContext(keyspace);
+  for (;;) {
+    let reply: Reply = null;
+    try {
+      const result = handler(context, args);
+      reply = isPaced(result) ? await pace.through(result) : result;
+    } catch (error) {
+      // An error may be due to a placeholder.
+      if (keyspace.isComplete) throw error;
+    }
+    if (keyspace.isComplete) {
+      await keyspace.write();
+      return pace.through(writtenInPieces(reply, protocol));
+    }
+    await keyspace.fetch();
+  }
+}
+
+class GatheredKeyspace implements Keyspace {
+  private readonly send: Ask;
+  private readonly pace: Pace;
+  private readonly answers = new LargeMap<KvAnswer | DcacheError>();
+  private readonly collections = new Map<string, MemoryFields | DcacheError>();
+  /** Random buckets of the one collection that a command samples, and how many of them this run has used. */
+  private readonly samples: KvAnswer[] = [];
+  private usedSamples = 0;
+  /** The fetches that the current run needs, by name. */
+  private wanted = new LargeMap<() => Promise<void>>();
+  private replacement: Replacement | undefined;
+
+  constructor(send: Ask, pace: Pace) {
+    this.send = send;
+    this.pace = pace;
+  }
+
+  get isComplete(): boolean {
+    return this.wanted.size === 0;
+  }
+
+  ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
+    // A request is answered in kind.
+    return (this.answerTo(request) as AnswerTo<Type> | undefined) ?? placeholderFor(request);
+  }
+
+  open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
+    const { replacement } = this;
+    if (replacement !== undefined && bytesEqual(replacement.key, key)) {
+      replacement.of = of;
+      return decode((replacement.fields = new MemoryFields(key)));
+    }
+    const name = `${of} ${toLatin1(key)}`;
+    const fields = this.collections.get(name);
+    if (fields instanceof DcacheError) throw fields;
+    if (fields === undefined) {
+      this.wanted.set(
+        name,
+        async () => void this.collections.set(name, await this.fieldsOf(key, of).catch(unlessRejected)),
+      );
+    }
+    return decode(fields ?? new MemoryFields(key));
+  }
+
+  /** Fetches what the last run lacked, and prepares the next one. */
+  async fetch(): Promise<void> {
+    const fetches = await this.pace.through(mapPaced(this.wanted, ([, fetch]) => fetch));
+    this.wanted = new LargeMap();
+    this.replacement = undefined;
+    this.usedSamples = 0;
+    await forEachKey(fetches, (fetch) => fetch());
+  }
+
+  async write(): Promise<void> {
+    if (this.replacement === undefined) return;
+    const { key, of, fields } = this.replacement;
+    const all = fields instanceof MemoryFields ? await this.pace.through(fields.all()) : (fields ?? []);
+    if (of === undefined || all.length === 0) await this.send({ type: 'delete', key, condition: ALWAYS });
+    else await putCollection(this.send, key, { of, fields: all, lifetime: FOREVER }, []);
+  }
+
+  /** Returns undefined for a write, and for a read that has not been fetched. */
+  private answerTo(request: KeyRequest): KvAnswer | undefined {
+    if (request.type === 'delete') this.replacement = { key: request.key };
+    else if (request.type === 'get' && request.hash?.type === 'some') return this.nextSample(request, request.hash);
+    else if (request.type === 'get' || request.type === 'inspect') return this.read(request);
+    else {
+      const { replacement } = this;
+      const change = request.type === 'change-hash' ? request.change : undefined;
+      assert(change?.type === 'set' && replacement !== undefined, 'a result is stored in place of what was there');
+      replacement.of = change.of ?? 'hash';
+      replacement.fields = change.fields;
+    }
+    return undefined;
+  }
+
+  private read(request: RequestOfType<'get' | 'inspect'>): KvAnswer | undefined {
+    const query = request.type === 'get' ? request.hash : undefined;
+    const names = query?.type === 'fields' ? query.names.map(toLatin1) : [];
+    const name = JSON.stringify([request.type, query?.type, query?.of, toLatin1(request.key), ...names]);
+    const answer = this.answers.get(name);
+    if (answer instanceof DcacheError) throw answer;
+    if (answer === undefined) {
+      this.wanted.set(name, async () => void this.answers.set(name, await this.send(request).catch(unlessRejected)));
+    }
+    return answer;
+  }
+
+  /** The positions that a handler draws differ from run to run, so any random bucket answers any of them. */
+  private nextSample(request: GetRequest, query: Extract<FieldQuery, { readonly type: 'some' }>): KvAnswer {
+    const sample = this.samples[this.usedSamples++];
+    if (sample !== undefined) return sample;
+    for (let left = Math.max(FIRST_SAMPLES, this.samples.length); left > 0; left--) {
+      const hash = { ...query, at: Math.floor(Math.random() * SCAN_END) };
+      this.wanted.set(`sample ${left}`, async () => void this.samples.push(await this.send({ ...request, hash })));
+    }
+    throw new NotFetched();
+  }
+
+  /** The pages of a B-tree must be consistent with each other, so all are read together if they fit in one reply. */
+  private async fieldsOf(key: Uint8Array, of: Collection): Promise<MemoryFields> {
+    const { send, pace } = this;
+    let answer: KvAnswer;
+    try {
+      answer = await send({ type: 'get', key, hash: { type: 'all', of }, pin: true });
+    } catch (error) {
+      if (asDcacheError(error).code !== 'VALUE_TOO_LARGE') throw error;
+      const page = (request: GetRequest): Promise<KvAnswer> => pace.pause().then(() => send(request));
+      return pace.through(MemoryFields.of((await readInPages(page, key, of)).fields, key));
+    }
+    const all =
+      answer.type === 'pinned' ? await pace.through(joined(answer.value)) : answer.type === 'get' && answer.value;
+    return pace.through(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key));
+  }
+}
+
+/** Returns an error that the handler must see, and throws any other. */
+function unlessRejected(error: unknown): DcacheError {
+  if (error instanceof DcacheError && error.code === 'WRONG_TYPE') return error;
+  throw error;
+}

@@ -1,0 +1,234 @@
+/**
+ * Executes the commands that MULTI has queued. If all keys are in the same hash slot, the commands and scripts run
+ * atomically on the node that owns them. Otherwise they run in order, but not atomically.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { NOT_YET } from '../../compat/old-request-emulation.js';
+import { type ListedCall, listedEval, listedKeyBuilder, publishAndReply } from '../commands/script-commands.js';
+import { failureReply } from '../resp/error-replies.js';
+import { isList, isWritten, releaseRedisReply, type Reply } from '../resp/replies.js';
+import type { CommandReplies, WatchedKey } from '../scripts/program.js';
+import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
+import { executeAtomically } from './atomic-commands.js';
+import { CommandError, crossSlot, mustBeBarrier } from './command.js';
+import { databaseBehind } from './database-number.js';
+import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
+import { keysAmong } from './key-arguments.js';
+import { forEachKey } from './multi-key.js';
+import { Pace } from './pacing.js';
+import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
+import { routingKeys } from './unstorable-keys.js';
+import { isSameAsWatched, seeKey } from './watched-keys.js';
+
+const NOTHING_DONE: Reply = { type: 'no-array' };
+
+/** Returns whether the command makes no request to the store. */
+const isOfConnection = ({ command: { group, name } }: QueuedCommand): boolean =>
+  group === 'connection' || group === 'pubsub' || ['unwatch', 'wait', 'waitaof'].includes(name);
+const isEval = ({ command }: QueuedCommand): boolean => command.name.startsWith('eval');
+const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
+/** Returns whether the command must neither overtake nor be overtaken by any other. */
+const isBarrier = (queued: QueuedCommand | undefined): boolean =>
+  queued === undefined || isOfConnection(queued) || mustBeBarrier(queued.command, queued.args);
+
+const loadsScript = ({ command, args }: QueuedCommand): boolean =>
+  command.name === 'script' && args[0]?.toString().toLowerCase() === 'load';
+const usesKeys = (queued: QueuedCommand): boolean => queued.command.handler !== undefined || isEval(queued);
+/** Returns whether the command is FLUSHDB or FLUSHALL. */
+const writesAllKeys = (queued: QueuedCommand): boolean => writes(queued) && !usesKeys(queued);
+/** Returns whether the command may run although its transaction is then aborted. */
+const isHarmless = (queued: QueuedCommand): boolean =>
+  !usesKeys(queued) && (queued.command.flags.includes('readonly') || queued.command.name === 'script');
+
+/** One command of a transaction. Without `keys` it runs on this node, after the others. */
+interface Step {
+  readonly queued: QueuedCommand;
+  readonly keys?: readonly Uint8Array[];
+  /** Set for a command that runs as a script. */
+  readonly listed?: ListedCall;
+  /** Set if the reply is known in advance. */
+  readonly reply?: Reply;
+}
+
+/** The replies of the commands that were sent, or the reason why nothing was done. */
+type Outcome = readonly Reply[] | Exclude<CommandReplies, readonly Uint8Array[]>;
+
+export async function runTransaction(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Reply> {
+  if (watched.length === 0) {
+    // Many clients send every pipeline as a transaction, however long it is.
+    const mayBeAtomic =
+      queued.length <= LIMITS.maxTransactionRequests &&
+      hasSeveralParts(queued) &&
+      queued.every((each) => usesKeys(each) || isOfConnection(each));
+    return (mayBeAtomic ? await tryAtomically(client, queued, watched) : undefined) ?? inOrder(client, queued);
+  }
+  // A flush ends the part that the watched keys guard, since it deletes them.
+  const guardedEnd = indexOrEnd(queued, writesAllKeys);
+  const guardedStart = indexOrEnd(queued, (each) => !isHarmless(each));
+  const before = await inOrder(client, queued.slice(0, guardedStart));
+  const guarded = await runGuarded(client, queued.slice(guardedStart, guardedEnd), watched);
+  if (!isList(guarded)) return guarded;
+  return [...before, ...guarded, ...(await inOrder(client, queued.slice(guardedEnd)))];
+}
+
+/** Returns whether the commands would take more than one request outside a transaction. */
+function hasSeveralParts(queued: readonly QueuedCommand[]): boolean {
+  const [first, second] = queued.filter(usesKeys);
+  return second !== undefined || (first?.command.isDirect === true && keysAmong(first.command, first.args).length > 1);
+}
+
+function indexOrEnd(queued: readonly QueuedCommand[], isWanted: (each: QueuedCommand) => boolean): number {
+  const index = queued.findIndex(isWanted);
+  return index < 0 ? queued.length : index;
+}
+
+/** Runs the commands if the watched keys are unchanged. */
+async function runGuarded(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Reply> {
+  const atomic = await tryAtomically(client, queued, watched);
+  if (atomic !== undefined) return atomic;
+  // A key that is unchanged now may change before the first write.
+  if (queued.some((each) => writes(each) || isEval(each))) {
+    throw client.node.service.features.scriptsInTransactions ||
+      (!queued.some(isEval) && client.node.service.features.transactions)
+      ? crossSlot(client.node.owners)
+      : new CommandError(`ERR ${NOT_YET}`);
+  }
+  return (await areUnchanged(client, watched)) ? inOrder(client, queued) : NOTHING_DONE;
+}
+
+/** Returns undefined, without any effect, if the commands cannot run atomically. */
+async function tryAtomically(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Reply | undefined> {
+  const { service } = client.node;
+  if (!service.features.transactions || !queued.some(usesKeys)) return undefined;
+  const steps = await stepsOf(client, queued);
+  if (steps === undefined) return undefined;
+  const keys = [...watched.map(({ key }) => key), ...steps.flatMap((step) => step.keys ?? [])];
+  if (keys.length === 0 || !service.areTogether(routingKeys(keys))) return undefined;
+  const sent = steps.filter((step) => step.keys !== undefined);
+  const readsOnly = !sent.some((step) => writes(step.queued) || step.listed?.readsOnly === false);
+  let outcome: Outcome;
+  try {
+    outcome = await client.requests.alone(async (ask) => {
+      const calls = sent.map((step) => step.queued);
+      if (calls.every(isDirectCall) && watched.every(({ stamp }) => stamp === undefined))
+        return runDirectTransaction(ask, calls, watched);
+      const commands = sent.map(
+        ({ queued: { command, args }, listed }) => listed?.words ?? [Buffer.from(command.name), ...args],
+      );
+      return executeAtomically(
+        client,
+        ask,
+        keys,
+        { watched, commands, readsOnly },
+        retriesFor(client, sent, watched.length > 0),
+      ).then(asOutcome);
+    });
+  } catch (error) {
+    if (!(error instanceof DcacheError)) throw error;
+    return failureReply(error, !readsOnly);
+  }
+  if (outcome === 'changed') return NOTHING_DONE;
+  if (outcome !== 'tooLarge' && !('refused' in outcome)) return repliesOf(client, steps, outcome);
+  if (watched.length === 0) return undefined;
+  if (outcome !== 'tooLarge') return { type: 'written', bytes: outcome.refused };
+  const most = LIMITS.maxTransactionBytes;
+  throw new CommandError(
+    `ERR the transaction touches more than ${most} bytes of values, or too many keys; nothing was changed`,
+  );
+}
+
+/** Returns undefined if the commands include a script that some node of the cluster cannot run within a transaction. */
+async function stepsOf(client: RedisClient, all: readonly QueuedCommand[]): Promise<readonly Step[] | undefined> {
+  const listsScripts = client.node.service.features.scriptsInTransactions;
+  const steps: Step[] = [];
+  const pace = new Pace();
+  let { database } = client;
+  for (const queued of all) {
+    const { command, args } = queued;
+    if (steps.length % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) await pace.pause();
+    if (command.name === 'select') database = databaseBehind(client.node, database, args);
+    if (isEval(queued) && !listsScripts) return undefined;
+    // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
+    if (loadsScript(queued)) await client.run(queued);
+    try {
+      let listed = listsScripts && command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
+      if (isEval(queued)) listed = await listedEval(client, queued, database);
+      if (listed !== undefined) steps.push({ queued, keys: listed.keys, listed });
+      else
+        steps.push(
+          usesKeys(queued) ? { queued, keys: command.keysOf?.(args) ?? keysAmong(command, args) } : { queued },
+        );
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      steps.push({ queued, reply: failureReply(error, false) });
+    }
+  }
+  return steps;
+}
+
+function asOutcome(replies: CommandReplies): Outcome {
+  return typeof replies === 'string' || 'refused' in replies
+    ? replies
+    : replies.map((bytes) => ({ type: 'written', bytes }));
+}
+
+/** Merges the replies of the commands that were sent with those of the others, which run now. */
+async function repliesOf(client: RedisClient, steps: readonly Step[], ofSent: readonly Reply[]): Promise<Reply> {
+  const replies: Reply[] = [];
+  let next = 0;
+  for (const { queued, keys, listed, reply: known } of steps) {
+    const reply = keys === undefined ? (known ?? (await client.run(queued))) : (ofSent[next++] ?? null);
+    replies.push(listed !== undefined && isWritten(reply) ? await publishAndReply(client, reply.bytes) : reply);
+  }
+  return replies;
+}
+
+/** Only the transactions of consumers are retried. Without WATCH, one whose pops are too large runs command by command instead of popping less. */
+function retriesFor({ node }: RedisClient, steps: readonly Step[], isWatched: boolean): Retries {
+  const kinds = new Set(steps.flatMap(({ queued }) => (writes(queued) ? (queued.command.delivers ?? []) : [])));
+  if (steps.some(({ queued, listed }) => listed !== undefined && isEval(queued))) kinds.add('upToCount');
+  // Nodes that know no delivery limits cannot run a transaction in time slices either.
+  if (kinds.size === 0 || !possibleRetries(node.service).mayLimit) return NO_RETRIES;
+  return { maySlice: true, mayLimit: isWatched || !kinds.has('wholeCount') };
+}
+
+/** Runs the commands as outside a transaction: requests for the same key stay in order, and others run concurrently. */
+async function inOrder(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
+  const replies: Reply[] = [];
+  const pace = new Pace();
+  try {
+    for (let from = 0; from < queued.length;) {
+      let end = from + 1;
+      const most = from + LIMITS.maxRequestsPerRedisConnection;
+      if (!isBarrier(queued[from])) while (end < most && !isBarrier(queued[end])) end++;
+      await pace.pause();
+      const together = await forEachKey(queued.slice(from, end), client.run, releaseRedisReply);
+      for (const reply of together) replies.push(reply);
+      from = end;
+    }
+  } catch (error) {
+    // A failed command yields an error reply, so only a defect gets here.
+    replies.forEach(releaseRedisReply);
+    throw error;
+  }
+  return replies;
+}
+
+async function areUnchanged({ requests }: RedisClient, watched: readonly WatchedKey[]): Promise<boolean> {
+  const verdicts = await forEachKey(watched, async (seen) => isSameAsWatched(seen, await seeKey(requests, seen.key)));
+  return verdicts.every(Boolean);
+}

@@ -1,1 +1,0 @@
-export { NOT_YET } from '../compat/old-request-emulation.js';

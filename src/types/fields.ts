@@ -1,0 +1,52 @@
+/** Provides views of a collection's fields, and fields that are all in memory, as in a dump or before they are written. */
+import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
+import { LargeMap } from '../base/large-map.js';
+import { forEachPaced, type Paced } from '../base/paced.js';
+import type { Field } from '../store/hashes/fields.js';
+import type { CollectionFields, Fields } from '../store/keyspace.js';
+
+/** Returns a view of the fields with this prefix, addressed by the rest of their names. */
+export const fieldsWith = (fields: Fields, prefix: string): Fields => ({
+  get: (name) => fields.get(prefix + name),
+  set: (name, value) => fields.set(prefix + name, value),
+  delete: (name) => fields.delete(prefix + name),
+});
+
+export class MemoryFields implements CollectionFields {
+  readonly key: Uint8Array;
+  /** Undefined marks a deleted field. */
+  private readonly values = new LargeMap<Uint8Array | undefined>();
+
+  constructor(key = EMPTY_BYTES) {
+    this.key = key;
+  }
+
+  static *of(all: Iterable<Field>, key?: Uint8Array): Paced<MemoryFields> {
+    const fields = new MemoryFields(key);
+    yield* forEachPaced(all, ({ name, value }) => fields.set(toLatin1(name), value));
+    return fields;
+  }
+
+  get(name: string): Uint8Array | undefined {
+    return this.values.get(name);
+  }
+
+  set(name: string, value: Uint8Array): void {
+    this.values.set(name, value);
+  }
+
+  delete(name: string): void {
+    this.values.set(name, undefined);
+  }
+
+  save(): void {
+    // Changes take effect immediately.
+  }
+
+  /** Returns the fields in the order in which they were first set. */
+  *all(): Paced<readonly Field[]> {
+    const fields: Field[] = [];
+    yield* forEachPaced(this.values, ([name, value]) => value && fields.push({ name: fromLatin1(name), value }));
+    return fields;
+  }
+}

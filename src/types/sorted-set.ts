@@ -1,0 +1,172 @@
+/**
+ * Stores a sorted set as its members ordered by score, and by their bytes for equal scores, plus one field with the
+ * score of each member.
+ *
+ *   element := score(8 bytes) member          in the B-tree (counted-btree.ts)
+ *   'm' member := score(8 bytes)              fields
+ *
+ * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
+ */
+import { fromLatin1, toLatin1 } from '../base/bytes.js';
+import { announced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
+import { CountedBTree } from './counted-btree.js';
+
+export interface ScoredMember {
+  readonly member: Uint8Array;
+  readonly score: number;
+}
+
+const SCORE_BYTES = 8;
+const MEMBER = 'm';
+const BYTES = new Uint8Array(SCORE_BYTES);
+const BITS = new DataView(BYTES.buffer);
+
+/** Encodes a score. Negative zero is encoded as zero. */
+export function scoreBytes(score: number): Uint8Array<ArrayBuffer> {
+  encodeScore(score);
+  return BYTES.slice();
+}
+
+function encodeScore(score: number): void {
+  BITS.setFloat64(0, score === 0 ? 0 : score);
+  flipBits(BITS.getInt32(0) < 0);
+}
+
+/** @param bytes Bytes that begin with an encoded score. */
+export function scoreIn(bytes: Uint8Array): number {
+  for (let i = 0; i < SCORE_BYTES; i++) BYTES[i] = bytes[i] ?? 0;
+  flipBits(BITS.getInt32(0) >= 0);
+  return BITS.getFloat64(0);
+}
+
+/** Flips all bits of a negative number, and otherwise only the sign bit. */
+function flipBits(isNegative: boolean): void {
+  BITS.setInt32(0, BITS.getInt32(0) ^ (isNegative ? -1 : 1 << 31));
+  if (isNegative) BITS.setInt32(4, ~BITS.getInt32(4));
+}
+
+function elementOf({ member, score }: ScoredMember): Uint8Array {
+  const element = new Uint8Array(SCORE_BYTES + member.length);
+  encodeScore(score);
+  element.set(BYTES);
+  element.set(member, SCORE_BYTES);
+  return element;
+}
+
+const scoredIn = (element: Uint8Array): ScoredMember => ({
+  member: element.subarray(SCORE_BYTES),
+  score: scoreIn(element),
+});
+
+/** Returns the name of the field that holds a member's score. */
+export const fieldOf = (member: Uint8Array): Uint8Array => fromLatin1(MEMBER + toLatin1(member));
+
+/** Returns a view of the member whose score a field holds, or undefined if the field belongs to the B-tree. */
+export function memberIn(field: Uint8Array): Uint8Array | undefined {
+  return field[0] === MEMBER.charCodeAt(0) ? field.subarray(1) : undefined;
+}
+
+const SORTED = { isSorted: true };
+const decode = (fields: CollectionFields): SortedSet => new SortedSet(fields);
+
+/** Compares members by score, then by their bytes. */
+export function inOrder(a: ScoredMember, b: ScoredMember): number {
+  return a.score === b.score ? Buffer.compare(a.member, b.member) : a.score - b.score;
+}
+
+export class SortedSet implements OpenCollection {
+  readonly key: Uint8Array;
+  private readonly fields: CollectionFields;
+  private readonly tree: CountedBTree;
+
+  constructor(fields: CollectionFields) {
+    this.key = fields.key;
+    this.fields = fields;
+    this.tree = new CountedBTree(fields, SORTED);
+  }
+
+  static open(keyspace: Keyspace, key: Uint8Array): SortedSet {
+    return keyspace.open(key, 'zset', decode);
+  }
+
+  get isReusable(): boolean {
+    return this.tree.isReusable;
+  }
+
+  get count(): number {
+    return this.tree.count;
+  }
+
+  /** Returns undefined for a missing member. */
+  scoreOf(member: Uint8Array): number | undefined {
+    const bytes = this.fields.get(MEMBER + toLatin1(member));
+    return bytes && scoreIn(bytes);
+  }
+
+  at(rank: number): ScoredMember | undefined {
+    const element = this.tree.at(rank);
+    return element && scoredIn(element);
+  }
+
+  *slice(from: number, to: number): Paced<ScoredMember[]> {
+    return yield* mapPaced(yield* announced(Math.min(to, this.count) - from, this.tree.slice(from, to)), scoredIn);
+  }
+
+  /** Works like `slice`, without the scores. */
+  members(from: number, to: number): Paced<Uint8Array[]> {
+    return announced(Math.min(to, this.count) - from, this.tree.slice(from, to, SCORE_BYTES));
+  }
+
+  rankOf(scored: ScoredMember): number {
+    return this.tree.rankOf(elementOf(scored));
+  }
+
+  /** Returns the number of members with a lower score or, with `andThis`, a lower or equal score. */
+  placeOfScore(score: number, andThis: boolean): number {
+    const bytes = scoreBytes(score);
+    // All members with this score sort before the next higher encoding.
+    for (let at = SCORE_BYTES - 1, carries = andThis; carries; at--) {
+      bytes[at] = (bytes[at] ?? 0) + 1;
+      carries = bytes[at] === 0;
+    }
+    return this.tree.rankOf(bytes);
+  }
+
+  /** @param old The member's current score. */
+  put({ member, score }: ScoredMember, old: number | undefined): void {
+    if (old !== undefined) this.tree.removeAt(this.rankOf({ member, score: old }));
+    const element = elementOf({ member, score });
+    this.tree.insert(this.tree.rankOf(element), element);
+    this.fields.set(MEMBER + toLatin1(member), scoreBytes(score));
+  }
+
+  /**
+   * Fills a newly created set.
+   * @param members The members in sorted order.
+   */
+  *fill(members: readonly ScoredMember[]): Paced<void> {
+    for (const scored of members) {
+      this.tree.insert(this.count, elementOf(scored));
+      this.fields.set(MEMBER + toLatin1(scored.member), scoreBytes(scored.score));
+      if (this.count % ITEMS_A_PIECE === 0) yield;
+    }
+  }
+
+  removeOne(scored: ScoredMember): void {
+    this.tree.removeAt(this.rankOf(scored));
+    this.fields.delete(MEMBER + toLatin1(scored.member));
+  }
+
+  /** Removes and returns the members from rank `from` up to but excluding `to`. */
+  *remove(from: number, to: number): Paced<ScoredMember[]> {
+    const removed = (yield* this.tree.remove(from, to)).map(scoredIn);
+    yield* forEachPaced(removed, ({ member }) => this.fields.delete(MEMBER + toLatin1(member)));
+    return removed;
+  }
+
+  save(): void {
+    this.tree.save();
+    this.fields.save();
+  }
+}

@@ -1,0 +1,129 @@
+/** Tests commands and scripts above the size of one atomic step on real clusters, through every node. */
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import type { ProcessCluster } from '../support/process-cluster.js';
+import { type Decoded, decodeReply, lastReply, pipeline } from '../support/redis-replies.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { SHAPES, startUnhurried } from './redis-cluster.js';
+
+const MIB = 2 ** 20;
+const COUNT = 100_000;
+/** Together they have more than 1 MiB. */
+const NAMES: readonly string[] = Array.from({ length: COUNT }, (_, i) => `element:${i}`);
+const SCORED: readonly string[] = NAMES.flatMap((name, i) => [`${i}`, name]);
+const PAIRS: readonly string[] = NAMES.flatMap((name, i) => [name, `${i}`]);
+const LAST = `element:${COUNT - 1}`;
+
+/** Sends a command with more arguments than a function call can have. */
+function send(socket: RedisSocket, head: string, elements: readonly string[]): void {
+  const words = head.split(' ').concat(elements);
+  socket.send(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
+}
+
+async function ask(socket: RedisSocket, head: string, elements: readonly string[]): Promise<Decoded> {
+  send(socket, head, elements);
+  return decodeReply(await socket.reply());
+}
+
+describe.each(SHAPES)('in %s', (_, shape) => {
+  let cluster: ProcessCluster;
+  let clients: RedisSocket[];
+  let one: RedisSocket;
+  let two: RedisSocket;
+  let three: RedisSocket;
+
+  beforeAll(async () => {
+    cluster = await startUnhurried(shape);
+    clients = await Promise.all(cluster.founders.map((id) => RedisSocket.open(cluster.planOf(id).redis)));
+    [one, two, three] = clients as [RedisSocket, RedisSocket, RedisSocket];
+  });
+  afterAll(async () => {
+    for (const each of clients) each.close();
+    await cluster.stop();
+  });
+  beforeEach(() => one.ask('FLUSHALL'));
+
+  test.each([
+    ['SADD', 'SREM', 'SCARD', NAMES],
+    ['HSET', 'HDEL', 'HLEN', PAIRS],
+    ['ZADD', 'ZREM', 'ZCARD', SCORED],
+  ])('%s and %s take 100,000 elements', async (add, remove, count, elements) => {
+    expect(await ask(two, `${add} k`, elements)).toBe(COUNT);
+    expect(await lastReply(two, `${count} k`)).toBe(COUNT);
+    expect(await ask(three, `${remove} k`, ['missing', ...NAMES.slice(1)])).toBe(COUNT - 1);
+    expect(await lastReply(three, `${count} k`)).toBe(1);
+  });
+
+  test('pushes keep their order, and a pipelined command waits for all steps', async () => {
+    send(one, 'RPUSH k', NAMES);
+    send(one, 'LINDEX k -1', []);
+    expect([await one.reply(), await one.reply()].map(decodeReply)).toEqual([COUNT, LAST]);
+    expect(await ask(two, 'LPUSH k', NAMES)).toBe(2 * COUNT);
+    expect(await lastReply(three, 'LRANGE k 0 -1')).toEqual([...NAMES.toReversed(), ...NAMES]);
+  });
+
+  test('options apply to every step, and the last of two values wins', async () => {
+    await pipeline(one, [`ZADD z -1 element:0 1000000 ${LAST}`]);
+    expect(await ask(one, 'ZADD z XX LT CH', SCORED)).toBe(1);
+    expect(await ask(two, 'HMSET h', [...PAIRS, 'element:0', 'again'])).toBe('OK');
+    expect(await pipeline(three, ['ZCARD z', 'HGET h element:0'])).toEqual([2, 'again']);
+  });
+
+  test('few elements that are too large together are split too', async () => {
+    const values = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(400_000));
+    expect(
+      await ask(
+        one,
+        'HSET h',
+        values.flatMap((value, i) => [`${i}`, value]),
+      ),
+    ).toBe(4);
+    expect(await ask(two, 'RPUSH l', values)).toBe(4);
+    const members = NAMES.slice(0, 100).flatMap((name, i) => [`${(i * 37) % 10}`, name.padStart(16 * 1024)]);
+    expect(await ask(three, 'ZADD z', members)).toBe(100);
+  });
+
+  test('an invalid last element is refused before anything is written', async () => {
+    expect(await ask(one, 'ZADD k', [...SCORED, 'x', 'y'])).toBe('-ERR value is not a valid float');
+    expect(await ask(one, 'HSET k', [...PAIRS, 'x'])).toMatch(/^-ERR wrong number of arguments/);
+    expect(await ask(one, 'SADD k', [...NAMES, 'x'.repeat(2 * MIB)])).toMatch(/^-ERR an element has 2097152 bytes/);
+    expect(await pipeline(one, ['EXISTS k', 'SET k v'])).toEqual([0, 'OK']);
+    for (const head of ['SADD k', 'RPUSH k']) expect(await ask(two, head, NAMES)).toMatch(/^-WRONGTYPE/);
+  });
+
+  test.each(['HSET k f', 'SADD k', 'RPUSH k', 'ZADD k 1', 'XADD k * f'])(
+    '%s refuses an element of 16 MiB and names the limit',
+    async (head) => {
+      for (const each of clients) expect(await ask(each, head, ['x'.repeat(16 * MIB)])).toMatch(/^-ERR .* 1048576 /);
+      expect(await lastReply(one, 'EXISTS k')).toBe(0);
+    },
+  );
+
+  test('a script reads a string of 16 MiB and returns it', async () => {
+    const value = `${'x'.repeat(16 * MIB - 3)}end`;
+    await ask(one, 'SET {k}s', [value]);
+    const run = (socket: RedisSocket, name: string, text: string): Promise<Decoded> =>
+      lastReply(socket, [name, text, '2', '{k}s', '{k}n']);
+    const get = "redis.call('GET', KEYS[1])";
+    for (const each of clients) {
+      for (const name of ['EVAL', 'EVAL_RO']) expect((await run(each, name, `return ${get}`)) === value).toBe(true);
+      const parts = `return {redis.call('STRLEN', KEYS[1]), redis.call('GETRANGE', KEYS[1], -4, -1)}`;
+      expect(await run(each, 'EVAL', parts)).toEqual([16 * MIB, 'xend']);
+    }
+    expect(await run(two, 'EVAL', `return redis.call('INCRBY', KEYS[2], #(${get} .. '!'))`)).toBe(16 * MIB + 1);
+    const queued = ['EVAL', `return #${get}`, '1', '{k}s'];
+    expect(await lastReply(three, 'WATCH {k}n', 'MULTI', queued, 'DEL {k}n', 'EXEC')).toEqual([16 * MIB, 1]);
+  });
+
+  test('a script that reads large strings is still bounded, and then has no effect', async () => {
+    await ask(one, 'SET {k}s', ['x'.repeat(2 * MIB)]);
+    await lastReply(one, `SETRANGE {k}huge ${32 * MIB} x`);
+    const run = (text: string): Promise<Decoded> => lastReply(two, ['EVAL', text, '1', '{k}s']);
+    const begin = "redis.call('SET', '{k}n', 1) local s = redis.call('GET', KEYS[1])";
+    expect(await run(`${begin} while true do end`)).toMatch(/too much time/);
+    expect(await run(`${begin} while true do redis.call('GET', KEYS[1]) end`)).toMatch(/too much memory/);
+    expect(await run(`${begin} redis.call('APPEND', KEYS[1], 'y')`)).toMatch(/at most 1048576 are allowed/);
+    expect(await run("return redis.call('GET', '{k}huge')")).toMatch(/limited to 33554432 bytes/);
+    expect(await run("return redis.call('GETRANGE', '{k}huge', -1, -1)")).toBe('x');
+    expect(await lastReply(one, 'EXISTS {k}n')).toBe(0);
+  });
+});

@@ -1,0 +1,111 @@
+/** Tests what a second client can see of a pipeline (docs/internals/replication.md, I40). */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { runs } from '../support/effort.js';
+import type { ProcessCluster } from '../support/process-cluster.js';
+import { RedisSocket, request } from '../support/redis-socket.js';
+import { until } from '../support/until.js';
+import { SHAPES, someFollower, startUnhurried } from './redis-cluster.js';
+
+type Pipeline = readonly (readonly string[])[];
+
+const times = (count: number, make: (i: number) => readonly string[]): Pipeline =>
+  Array.from({ length: count }, (_, i) => make(i));
+
+async function pipeline(client: RedisSocket, commands: Pipeline): Promise<readonly string[]> {
+  client.send(Buffer.concat(commands.map((words) => request(...words))));
+  const replies: string[] = [];
+  while (replies.length < commands.length) replies.push((await client.reply()).trimEnd());
+  expect(replies.filter((reply) => reply.startsWith('-'))).toEqual([]);
+  return replies;
+}
+
+/** The writes to the data, the command that measures it, and its reply once the data is complete. */
+const DATA: readonly [name: string, writes: (key: string) => Pipeline, probe: string, complete: number][] = [
+  ['one SET', (key) => [['SET', key, 'x']], 'STRLEN', 1],
+  ['one GETSET', (key) => [['GETSET', key, 'x']], 'STRLEN', 1],
+  ['three RPUSH', (key) => times(3, (i) => ['RPUSH', key, `${i}`]), 'LLEN', 3],
+  ['fifty HSET', (key) => times(50, (i) => ['HSET', key, `${i}`, 'x']), 'HLEN', 50],
+  ['a SET of 2 MB', (key) => [['SET', key, 'x'.repeat(2_000_000)]], 'STRLEN', 2_000_000],
+];
+
+describe.each(SHAPES)('in %s', (_, shape) => {
+  let cluster: ProcessCluster;
+  const sockets: RedisSocket[] = [];
+  let rounds = 0;
+
+  async function connect(id: string): Promise<RedisSocket> {
+    const socket = await RedisSocket.open(cluster.planOf(id).redis);
+    sockets.push(socket);
+    return socket;
+  }
+
+  beforeAll(async () => {
+    cluster = await startUnhurried(shape);
+    // The first forwarded requests open the links between the nodes.
+    for (const id of cluster.founders) {
+      const client = await connect(id);
+      for (let i = 0; i < 50; i++) await client.ask('RPUSH', `warm-up${i}`, 'x');
+    }
+  });
+  afterAll(async () => {
+    for (const socket of sockets) socket.close();
+    await cluster.stop();
+  });
+
+  test.each(DATA)('a flag is never visible before %s', async (_name, writes, probe, complete) => {
+    for (const [from, to] of [
+      ['n1', 'n2'],
+      ['n2', 'n3'],
+    ] as const) {
+      const [writer, reader] = [await connect(from), await connect(to)];
+      for (let left = runs(20); left > 0; left--) {
+        const prefix = shape.mode === 'raft' ? `${rounds++}` : `{${rounds++}}`;
+        const [data, flag] = [`${prefix}data`, `${prefix}flag`];
+        const observe = async (): Promise<string> => {
+          while ((await reader.ask('EXISTS', flag)) === ':0\r\n');
+          return reader.ask(probe, data);
+        };
+        const [seen] = await Promise.all([observe(), pipeline(writer, [...writes(data), ['SET', flag, '1']])]);
+        expect(seen).toBe(`:${complete}\r\n`);
+        await writer.ask('DEL', data);
+      }
+    }
+  });
+
+  test.each([
+    ['a pipeline', [], []],
+    ['a transaction', [['MULTI']], [['EXEC']]],
+  ])('the body of a job exists when BRPOP delivers its id from %s', async (_name, before, after) => {
+    const [producer, worker] = [await connect('n1'), await connect('n2')];
+    for (let left = runs(100); left > 0; left--) {
+      const [job, queue] = [`job${rounds}`, `queue${rounds++}`];
+      const work = async (): Promise<string> => {
+        expect(await worker.ask('BRPOP', queue, '0')).toContain(job);
+        return worker.ask('HLEN', job);
+      };
+      const writes = [['DEL', job], ...times(2, (i) => ['HSET', job, `${i}`, 'x']), ['LPUSH', queue, job]];
+      const [seen] = await Promise.all([work(), pipeline(producer, [...before, ...writes, ...after])]);
+      expect(seen).toBe(':2\r\n');
+    }
+  });
+
+  test.runIf(shape.mode === 'raft').each([
+    ['INCR', 'leader'],
+    ['INCR', 'follower'],
+    ['HSET', 'leader'],
+    ['HSET', 'follower'],
+  ])('200 pipelined %s of one key take a few log entries at a %s', async (name, role) => {
+    const leader = await cluster.leader();
+    const client = await connect(role === 'leader' ? leader : await someFollower(cluster));
+    const proposals = async (): Promise<number> => {
+      const text = await (await fetch(`http://${cluster.planOf(leader).http}/metrics`)).text();
+      return Number(/^dcache_raft_proposals_total\{result="accepted"\} (\d+)/m.exec(text)?.[1]);
+    };
+    const key = `counted${rounds++}`;
+    const before = await proposals();
+    const commands = times(200, (i) => (name === 'INCR' ? [name, key] : [name, key, `${i}`, 'x']));
+    expect(await pipeline(client, commands)).toEqual(commands.map((_words, i) => `:${name === 'INCR' ? i + 1 : 1}`));
+    await until('the metric counts the entries', async () => (await proposals()) > before);
+    expect((await proposals()) - before).toBeLessThanOrEqual(5);
+  });
+});

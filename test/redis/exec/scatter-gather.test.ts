@@ -1,0 +1,112 @@
+/** Tests commands that run away from their keys, mostly against their execution at the keys. */
+import { beforeEach, expect, test } from 'vitest';
+import { DcacheError } from '../../../src/base/errors.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import { scatterGather } from '../../../src/redis/exec/scatter-gather.js';
+import { failureReply } from '../../../src/redis/resp/error-replies.js';
+import { writtenReply } from '../../../src/redis/resp/replies.js';
+import type { Ask } from '../../../src/service/ask.js';
+import { isWrite, type KvRequest } from '../../../src/store/requests.js';
+import { CommandsOnAStore } from '../collections/commands-on-a-store.js';
+
+let store: CommandsOnAStore;
+let asked: KvRequest[];
+
+beforeEach(() => {
+  [store, asked] = [new CommandsOnAStore(), []];
+  for (const line of [
+    'rpush ids 1 2 3',
+    'mset w1 30 w2 10 w3 20 name1 ann name2 ben text x',
+    'hset h1 age 5',
+    'hset h2 age 7',
+    'hset h3 age 6',
+    'sadd s a b c',
+    'sadd t b c d',
+    'zadd y 1 a 2 b',
+    'zadd z 5 b 6 c',
+  ])
+    store.line(line);
+});
+
+const ask: Ask = (request) => {
+  asked.push(request);
+  const reply = store.cache.answer(request);
+  return reply.type === 'rejected'
+    ? Promise.reject(new DcacheError(reply.code, reply.message))
+    : Promise.resolve(reply);
+};
+
+async function gathered(line: string, send = ask): Promise<string> {
+  const [name = '', ...args] = line.split(' ');
+  const handler = COMMANDS.get(name)?.handler;
+  if (handler === undefined) throw new Error(`${name} has no handler`);
+  const words = args.map((word) => Buffer.from(word));
+  const reply = await scatterGather(send, handler, words, 2);
+  return Buffer.from(writtenReply(reply, 2)).toString().trimEnd().replaceAll('\r\n', ' ');
+}
+
+const valuesIn = (reply: string): string[] => reply.split(' ').filter((word) => !/^[*$]\d/.test(word));
+
+test.each([
+  ['sort ids by w*', '2 3 1'],
+  ['sort ids by w* desc limit 0 2', '1 3'],
+  ['sort ids by h*->age', '1 3 2'],
+  ['sort ids by w* get name* get #', 'ben 2 $-1 3 ann 1'],
+  ['sort ids by nosort get h*->age', '5 7 6'],
+  ['sort ids get h*', '$-1 $-1 $-1'],
+  ['sort ids get w*->age', '$-1 $-1 $-1'],
+])('%s fetches the keys of its patterns', async (line, expected) => {
+  expect(valuesIn(await gathered(line)).join(' ')).toBe(expected);
+  expect(asked.filter(isWrite)).toEqual([]);
+});
+
+test.each(['zunion 2 y z withscores', 'zinter 2 y s withscores', 'zdiff 2 y missing', 'sintercard 2 s t'])(
+  '%s replies as it does at its keys',
+  async (line) => {
+    expect(await gathered(line)).toBe(store.line(line));
+  },
+);
+
+test.each([
+  ['sort ids by w* store text', ':3', 'lrange text 0 -1', '2 3 1'],
+  ['zunionstore y 2 y z', ':3', 'zrange y 0 -1 withscores', 'a 1 c 6 b 7'],
+  ['sdiffstore s s t', ':1', 'smembers s', 'a'],
+  ['sinterstore s s missing', ':0', 'exists s', ':0'],
+])('%s replaces its destination with one write', async (line, reply, probe, expected) => {
+  expect(await gathered(line)).toBe(reply);
+  expect(asked.filter(isWrite)).toHaveLength(1);
+  expect(valuesIn(store.line(probe)).join(' ')).toBe(expected);
+});
+
+test.each(['sunion s text', 'sunionstore t s ids', 'zunionstore y 2 z h1', 'sort text', 'srandmember ids -5'])(
+  '%s fails for a key of the wrong type, and writes nothing',
+  async (line) => {
+    const failure = await gathered(line).catch((error: unknown) => writtenReply(failureReply(error, false), 2));
+    expect(Buffer.from(failure).toString()).toMatch(/^-WRONGTYPE /);
+    expect(asked.filter(isWrite)).toEqual([]);
+  },
+);
+
+test('a failed read is not mistaken for a missing key', async () => {
+  const failing: Ask = (request) =>
+    'key' in request && Buffer.from(request.key).toString() === 'w2'
+      ? Promise.reject(new DcacheError('NOT_ENOUGH_NODES', 'too few nodes are up'))
+      : ask(request);
+  await expect(gathered('sort ids by w* store out', failing)).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
+  expect(store.line('exists out')).toBe(':0');
+});
+
+test.each([
+  [5, 5],
+  [600, 600],
+  [-2_000, undefined],
+])('SRANDMEMBER with a count of %i samples a large set', async (count, distinct) => {
+  const members = Array.from({ length: 10_000 }, (_, i) => `member${i}`);
+  store.run(['sadd', 'large', ...members]);
+  const sample = valuesIn(await gathered(`srandmember large ${count}`));
+  expect(sample).toHaveLength(Math.abs(count));
+  const known = new Set(members);
+  expect(sample.filter((member) => !known.has(member))).toEqual([]);
+  if (distinct === undefined) expect(new Set(sample).size).toBeGreaterThan(1_000);
+  else expect(new Set(sample).size).toBe(distinct);
+});
