@@ -10,9 +10,10 @@ import {
   toCommand,
   WRONG_TYPE,
 } from '../exec/command.js';
+import { YIELDED } from '../exec/command-call.js';
 import type { Handler } from '../exec/handler.js';
 import { keysAmong } from '../exec/key-arguments.js';
-import { runHandler, YIELDED } from '../exec/run-command.js';
+import { runHandler } from '../exec/run-command.js';
 import { failureReply } from '../resp/error-replies.js';
 import type { Reply } from '../resp/replies.js';
 import { HUNG_UP, type RedisClient } from '../server/redis-client.js';

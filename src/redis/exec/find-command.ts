@@ -78,7 +78,7 @@ const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall
  * leave a job half done. A command also waits for the feature that it needs.
  */
 export function comesTooEarly({ authContext, node }: RedisClient, { name, needs }: Command): boolean {
-  if (needs !== undefined) return !node.service.features[needs];
+  if (needs !== undefined) return !authContext.mustWait && !node.service.features[needs];
   return authContext.mustWait && BY_CLUSTER.has(name);
 }
 
@@ -92,7 +92,7 @@ export async function onceCaughtUp(
   run: () => Reply | Promise<Reply>,
 ): Promise<Reply> {
   const { service } = client.node;
-  if (needs !== undefined && !client.authContext.mustWait) {
+  if (needs !== undefined) {
     await service.untilFeature(needs);
     if (!service.features[needs]) throw missingFeatureError(needs);
     return run();

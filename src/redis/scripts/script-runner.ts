@@ -514,7 +514,7 @@ export class ScriptRunner implements ScriptEngine {
   }
 }
 
-/** Returns whether a command has a non-atomic or time-sliced fallback, matching exec/run-command.ts. */
+/** Returns whether a command has a non-atomic or time-sliced fallback, matching exec/command-call.ts. */
 function canBeTimeSliced(table: ReadonlyMap<string, Command>, [name]: readonly Uint8Array[]): boolean {
   const command = table.get(textOf(name ?? EMPTY_BYTES));
   return usesScatterGather(command) || isTimeSliced(command);
