@@ -238,7 +238,7 @@ export function isWritten(reply: Reply): reply is Extract<Reply, { readonly type
 export const MOST_FRAMING_BYTES = 16;
 const [DOLLAR, ZERO, CR, LF] = [0x24, 0x30, 0x0d, 0x0a];
 /** Up to this length, copying byte by byte is faster than a call to `set`. */
-const BYTEWISE_BYTES = 32;
+const BYTEWISE_BYTES = 12;
 
 /** Writes a bulk string, for which `target` must have space, and returns the offset after it. */
 export function writeBulkAt(target: Uint8Array, start: number, bytes: Uint8Array): number {
