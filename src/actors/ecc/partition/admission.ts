@@ -53,6 +53,7 @@ export class Admission {
   /**
    * Returns `now` if the write may execute, an error if it is refused, or its cost if it must wait.
    * @param sinceMs When the write began to wait. It must be answered within `timeoutMs`.
+   * @param askedAtMs When the members were first asked for its memory. It may have waited for other things before.
    */
   admit(
     request: KeyWrite,
@@ -60,6 +61,7 @@ export class Admission {
     sinceMs: number,
     timeoutMs: number,
     nowMs: number,
+    askedAtMs = sinceMs,
   ): 'now' | WriteCost | DcacheError {
     const { primary } = this.deps;
     const { memory } = primary;
@@ -73,7 +75,7 @@ export class Admission {
     }
     memory.ask(bytes, nowMs);
     this.deps.onWaiting();
-    if (this.isFull(cost, sinceMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
+    if (this.isFull(cost, sinceMs, askedAtMs, nowMs)) return this.refuse(bytes, 'and no memory can be reclaimed');
     if (this.isImpatient(bytes, sinceMs, timeoutMs, nowMs))
       return this.refuse(bytes, 'and not enough memory was reclaimed in time');
     return cost;
@@ -84,11 +86,11 @@ export class Admission {
    * if it lies in a remote segment, that segment would be rebuilt repeatedly, in the very memory that the write waits
    * for.
    */
-  waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number): boolean {
+  waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number, askedAtMs = sinceMs): boolean {
     if (this.hasSpaceFor(cost)) return false;
     this.deps.primary.memory.ask(cost.bytes, nowMs);
     this.deps.onWaiting();
-    return !this.isFull(cost, sinceMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
+    return !this.isFull(cost, sinceMs, askedAtMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
   }
 
   /** Records how much a write that may use the reserve has changed the partition's live bytes. */
@@ -110,7 +112,7 @@ export class Admission {
     return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none'));
   }
 
-  private isFull({ grows }: WriteCost, sinceMs: number, nowMs: number): boolean {
+  private isFull({ grows }: WriteCost, sinceMs: number, askedAtMs: number, nowMs: number): boolean {
     const { memory } = this.deps.primary;
     if (memory.pressure !== 'full') {
       this.hopefulAtMs = nowMs;
@@ -118,7 +120,7 @@ export class Admission {
     }
     // A write that does not grow lacks only a larger grant, which a full member still gives when it is asked. Reports
     // from before the write, however fresh, say nothing about that.
-    const isSettled = nowMs - (grows ? Math.min(this.hopefulAtMs, sinceMs) : sinceMs) >= SETTLING_MS;
+    const isSettled = nowMs - (grows ? Math.min(this.hopefulAtMs, sinceMs) : askedAtMs) >= SETTLING_MS;
     return isSettled && memory.isKnownSince(nowMs - NEWS_MS);
   }
 

@@ -34,6 +34,8 @@ export class SlowPath {
   private readonly oldValues: OldValues;
   /** The numbers of the segments that were rebuilt for each request. */
   private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
+  /** When each write first had to wait for memory. */
+  private readonly askedForMemory = new WeakMap<PendingRequest, number>();
 
   constructor(deps: PartitionServiceDeps, service: Serving) {
     const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = deps;
@@ -193,15 +195,14 @@ export class SlowPath {
 
   /** Returns whether there is memory for the write now. If not, the request is parked or has been refused. */
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean {
-    const verdict = this.admission.admit(
-      write,
-      nowMs,
-      sinceOf(pending),
-      pending.timeoutMs,
-      this.deps.scheduler.nowMs(),
-    );
+    const monotonicMs = this.deps.scheduler.nowMs();
+    const askedAtMs = this.askedForMemory.get(pending) ?? monotonicMs;
+    const verdict = this.admission.admit(write, nowMs, sinceOf(pending), pending.timeoutMs, monotonicMs, askedAtMs);
     if (verdict instanceof DcacheError) pending.failed(verdict);
-    else if (verdict !== 'now') this.waitForSpace(pending, verdict);
+    else if (verdict !== 'now') {
+      this.askedForMemory.set(pending, askedAtMs);
+      this.waitForSpace(pending, verdict);
+    }
     return verdict === 'now';
   }
 
@@ -225,7 +226,13 @@ export class SlowPath {
   /** Holds a write of the given cost until memory is available. */
   private waitForSpace(pending: PendingRequest, cost: WriteCost): void {
     this.service.wait(pending, () => {
-      const waitsOn = this.admission.waitsOn(cost, sinceOf(pending), pending.timeoutMs, this.deps.scheduler.nowMs());
+      const waitsOn = this.admission.waitsOn(
+        cost,
+        sinceOf(pending),
+        pending.timeoutMs,
+        this.deps.scheduler.nowMs(),
+        this.askedForMemory.get(pending),
+      );
       if (waitsOn && this.deps.primary.serving && !this.service.hasEnded) this.waitForSpace(pending, cost);
       else this.attempt(pending);
     });

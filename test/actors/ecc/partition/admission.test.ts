@@ -105,6 +105,14 @@ test('a consumer that needs a larger grant waits for it, although full members h
   expect(admit(consumer, 10)).toBe('now');
 });
 
+test('time spent waiting for something else does not count as waiting for a grant', () => {
+  const consumer: KeyWrite = { type: 'transaction', key: SET.key, unchanged: [], requests: [SET], mayUseReserve: true };
+  Object.assign(primary.memory, { allowanceBytes: 0, pressure: 'full', heardAtMs: 1_000, consumerReserveBytes: 1_000 });
+  expect(admission.admit(consumer, 0, 0, 5_000, 1_000, 1_000)).toMatchObject({ grows: false });
+  primary.memory.heardAtMs = 1_500;
+  expect(admission.admit(consumer, 0, 0, 5_000, 1_500, 1_000)).toMatchObject({ code: 'STORE_FULL' });
+});
+
 test('a write that the cap could never hold is refused at once', () => {
   primary.memory.allowanceBytes = 0;
   expect(admit({ ...SET, value: new Uint8Array(2 * LARGEST_BYTES) }, 0)).toBe('STORE_FULL');
