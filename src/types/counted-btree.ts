@@ -168,7 +168,7 @@ export class CountedBTree {
     if (page.length > 0) page.splice(index, gone);
     this.changed.set(number, 0);
     this.addToCounts(path, -gone);
-    this.mend(path, page, from > 0 && index === 0 && this.keyBytes > 0);
+    this.rebalance(path, page, from > 0 && index === 0 && this.keyBytes > 0);
     return gone;
   }
 
@@ -283,7 +283,7 @@ export class CountedBTree {
    * Rebalances upwards from a page that has lost elements. Empty pages are removed, and small ones are merged.
    * @param hasNewFirst Whether the page has lost its first element, which its parent may use as a separator.
    */
-  private mend(path: readonly Step[], shrunk: Page, hasNewFirst: boolean): void {
+  private rebalance(path: readonly Step[], shrunk: Page, hasNewFirst: boolean): void {
     let page = shrunk;
     for (const [level, step] of path.toReversed().entries()) {
       const { page: parent, number, index } = step;

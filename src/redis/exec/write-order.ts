@@ -1,7 +1,7 @@
 /**
  * Orders the writes of one connection across keys (docs/internals/replication.md, I40).
  *
- * A *lane* is a partition, or the whole keyspace in raft mode. Small writes that are sent to a lane in order take effect
+ * A *lane* (ordering domain) is a partition, or the whole keyspace in raft mode. Small writes that are sent to a lane in order take effect
  * in that order, so they need no tracking. A write that must wait, or that later ones could overtake, blocks its lane.
  *
  * Across lanes, a push waits until the earlier data writes have been answered. Those are only counted, by *generation*:

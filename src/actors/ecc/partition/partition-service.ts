@@ -123,7 +123,7 @@ export class PartitionService implements Serving {
   }
 
   /**
-   * The fast path for a lone command on a collection, whoever watches the key. Returns false, without side effects, if
+   * The fast path for a lone command on a collection, even if clients watch the key. Returns false, without side effects, if
    * the command needs the slow path.
    */
   private tryFastCommand(pending: PendingRequest, request: ScriptedTransaction): boolean {
