@@ -22,7 +22,7 @@ export interface RaftConfig {
   readonly heartbeatTicks: number;
   /**
    * The maximum factor by which the election timeout is temporarily stretched after a leader was silent for long but
-   * turned out to be alive (base/adaptive-timeout.ts). The default of 1 disables this.
+   * turned out to be alive, or after a slow vote (base/adaptive-timeout.ts). The default of 1 disables this.
    */
   readonly maxPatience?: number;
   readonly storage: RaftStorage;

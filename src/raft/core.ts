@@ -14,8 +14,8 @@ import { Tracker } from './tracker.js';
 import type { HardState } from './types.js';
 
 /**
- * The number of election timeouts for which a leader's long silence is remembered. With dcache's timings this is one
- * minute.
+ * The number of election timeouts for which a leader's long silence or a slow vote is remembered. With dcache's timings
+ * this is one minute.
  */
 const REMEMBERED_TIMEOUTS = 200;
 
@@ -63,6 +63,9 @@ export class RaftCore {
   /** The tick at which a leader was last heard from, and its term. */
   private leaderHeardAt = 0;
   private leaderHeardIn = 0;
+  /** The tick at which this node last became a candidate, and the term of that election. */
+  private campaignedAt = 0;
+  private campaignedIn = 0;
   private readonly patience: AdaptiveTimeout;
 
   /** The messages that may be sent immediately. */
@@ -93,6 +96,22 @@ export class RaftCore {
     if (this.leaderHeardIn === term) this.patience.onHeardAfter(this.ticks - this.leaderHeardAt, this.ticks);
     this.leaderHeardIn = term;
     this.leaderHeardAt = this.ticks;
+  }
+
+  /** Records that this node has become a candidate in the current term. */
+  onCampaign(): void {
+    this.campaignedIn = this.term;
+    this.campaignedAt = this.ticks;
+  }
+
+  /**
+   * Records how long a vote of the current term took, even if the election has timed out. A vote is flushed before it
+   * is sent, so with disks slower than the timeout every election would otherwise be abandoned before its votes arrive.
+   * Votes that arrive once there is a leader are ignored, because a slow minority must not delay failovers.
+   */
+  onVoteGranted(): void {
+    if (this.campaignedIn !== this.term || this.leader !== 0) return;
+    this.patience.onHeardAfter(this.ticks - this.campaignedAt, this.ticks);
   }
 
   /** The factor, at least 1, by which this node currently stretches its timeouts. */

@@ -66,6 +66,7 @@ function becomeCandidate(core: RaftCore): void {
   core.reset(core.term + 1);
   core.vote = core.id;
   core.role = 'candidate';
+  core.onCampaign();
 }
 
 function becomeLeader(core: RaftCore): void {
@@ -114,6 +115,7 @@ export function rejectStalePreVote(core: RaftCore, message: VoteRequest): void {
 }
 
 export function onVoteResponse(core: RaftCore, message: VoteResponse): Refusal | undefined {
+  if (message.type === 'vote-response' && !message.rejected) core.onVoteGranted();
   const awaited = core.role === 'pre-candidate' ? 'pre-vote-response' : 'vote-response';
   const campaigning = core.role === 'pre-candidate' || core.role === 'candidate';
   if (!campaigning || message.type !== awaited) return 'wrong-role';
