@@ -23,7 +23,7 @@ export default defineConfig({
     isolate: false,
     // Tests make much garbage, and the processors have other work than to help with it.
     execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=32', '--single-threaded-gc'],
-    setupFiles: ['test/support/equal-bytes.ts'],
+    setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts'],
     include: ['test/**/*.test.ts'],
     // test/release/vitest.config.ts has these.
     exclude: ['test/release/**', ...(TRIES_ALL ? [] : LONG)],

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/index.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { SCENE_TIMEOUT_MS } from './harness.js';
 
 const RAFT: ClusterShape = { mode: 'raft', nodes: 3 };
@@ -31,7 +32,7 @@ describe.each([
         if (old === undefined || young === undefined) throw new Error('there are two');
         await old.startAll();
         const client = new DcacheClient({ endpoints: old.endpoints });
-        await client.set('whose', 'old');
+        await retryTransient(() => client.set('whose', 'old'));
         await old.node('n3').kill();
         await young.plan('n1', 'n2');
         young.plans.set('n3', old.planOf('n3'));
@@ -41,9 +42,9 @@ describe.each([
         const { clusterId } = await young.untilServing();
 
         const other = new DcacheClient({ endpoints: young.endpoints });
-        expect(await other.get('whose')).toBeUndefined();
-        await other.set('whose', 'young');
-        expect(await client.get('whose')).toBe('old');
+        expect(await retryTransient(() => other.get('whose'))).toBeUndefined();
+        await retryTransient(() => other.set('whose', 'young'));
+        expect(await retryTransient(() => client.get('whose'))).toBe('old');
         const report = await old.status('n1');
         expect(report?.clusterId).not.toBe(clusterId);
         expect(report?.nodes.map(({ nodeId, up }) => [nodeId, up])).toEqual([
@@ -64,7 +65,7 @@ test(
       if (cluster === undefined) throw new Error('there are two');
       await cluster.startAll();
       const before = new DcacheClient({ endpoints: cluster.endpoints });
-      await before.set('a', '1');
+      await retryTransient(() => before.set('a', '1'));
       await before.close();
       for (const id of cluster.founders) cluster.node(id).signal('SIGTERM');
       await Promise.all(cluster.founders.map((id) => cluster.node(id).ended));

@@ -7,6 +7,7 @@ import { expect, test } from 'vitest';
 import { notInstalled } from '../../src/bench/compare/compare.js';
 import type { CompareReport } from '../../src/bench/report/compare-report.js';
 import type { RunReport } from '../../src/bench/report/run-report.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 
 /** One after the other: each has a cluster that is under load. */
@@ -81,7 +82,7 @@ scene(
 scene('a benchmark on a running cluster leaves its other keys alone and removes its own', async (scene) => {
   await scene.startAll();
   const client = scene.client();
-  await client.set('fruit', 'cherry');
+  await retryTransient(() => client.set('fruit', 'cherry'));
   const endpoints = ['--endpoints', scene.endpoints.join(',')];
   const load = [
     '--workload',

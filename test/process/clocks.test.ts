@@ -4,6 +4,7 @@ import { CLOCK_TOLERANCE_MS } from '../../src/store/log/log-clock.js';
 import { CAN_SET_CLOCKS, NodeClocks } from '../support/node-clocks.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { primaryOf, RS_3_2, untilRedundant, untilWritten } from './ecc-scene.js';
 import { getText, playScene, SCENE_TIMEOUT_MS, setText, type Scene } from './harness.js';
 
@@ -30,10 +31,10 @@ function clockScene(
 async function expectExpiryAfterAStep(scene: Scene, clocks: NodeClocks, leader: string): Promise<void> {
   const client = scene.client();
   clocks.set(leader, { wallMs: HOUR_MS });
-  await client.set('lock', 'held', { ttlMs: 2 * HOUR_MS });
+  await retryTransient(() => client.set('lock', 'held', { ttlMs: 2 * HOUR_MS }));
   expect(await client.ttl('lock')).toBeGreaterThan(HOUR_MS);
   clocks.set(leader, { wallMs: 0 });
-  await client.set('lock', 'held', { ttlMs: 1_000 });
+  await retryTransient(() => client.set('lock', 'held', { ttlMs: 1_000 }));
   await scene.until('the lock is free', async () => (await client.get('lock')) === undefined);
 }
 
@@ -92,7 +93,7 @@ async function setAbsoluteTimes(scene: Scene, id: string, prefix: string, atMs: 
     (key) => client.expireAt(key, atMs),
   ];
   const keys = ways.map((_, i) => `{lock}${prefix}${i}`);
-  await client.mset(keys.map((key) => [key, 'v']));
+  await retryTransient(() => client.mset(keys.map((key) => [key, 'v'])));
   for (const [i, way] of ways.entries()) await way(keys[i] ?? '');
   return keys;
 }
@@ -166,7 +167,7 @@ clockScene(
     scene.node(paused).signal('SIGSTOP');
     const writer = scene.client(...others);
     await untilWritten(scene, () => setText(writer, 'colour', 'blue'));
-    const answers = readers.map((reader) => getText(reader, 'colour'));
+    const answers = readers.map((reader) => reader.get('colour'));
     await new Promise((resolve) => setImmediate(resolve)); // requests of one turn leave at its end
     clocks.set(paused, { monotonicMs: pausedAtMs - performance.now() });
     scene.node(paused).signal('SIGCONT');

@@ -38,7 +38,7 @@ eccScene(
     for (const id of alive) {
       const client = scene.client(id);
       const ask = (): Promise<string[]> =>
-        Promise.all(KEYS.map((key) => getText(client, key).then(String, (error: DcacheError) => error.code)));
+        Promise.all(KEYS.map((key) => client.get(key).then(String, (error: DcacheError) => error.code)));
       await scene.until(`the leases of ${id} are over`, async () => {
         const answers = await ask();
         return !answers.some((answer, i) => answer === valueOf(KEYS[i] ?? ''));
@@ -46,7 +46,7 @@ eccScene(
       const askedAtMs = performance.now();
       const failures = await ask();
       expect(new Set(failures)).toEqual(new Set(['NOT_ENOUGH_NODES']));
-      const refused = setText(client, 'key 1', 'new');
+      const refused = client.set('key 1', 'new');
       await expect(refused).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
       expect(performance.now() - askedAtMs).toBeLessThan(5_000); // the clients would wait for ten seconds
     }

@@ -3,6 +3,7 @@ import { expect } from 'vitest';
 import type { ClusterReport } from '../../src/reports/cluster-report.js';
 import type { DcacheClient } from '../../src/client/client.js';
 import type { ClusterShape } from '../support/process-cluster.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { getText, setText, type Scene } from './harness.js';
 
@@ -30,7 +31,7 @@ async function fillUp(client: DcacheClient, writer: number, limit: number): Prom
 async function expectAll(client: DcacheClient, keys: readonly string[]): Promise<void> {
   for (let first = 0; first < keys.length; first += BATCH) {
     const some = keys.slice(first, first + BATCH);
-    expect(await client.mget(some)).toEqual(some.map((key) => `${key} ${VALUE}`));
+    expect(await retryTransient(() => client.mget(some))).toEqual(some.map((key) => `${key} ${VALUE}`));
   }
 }
 

@@ -20,7 +20,7 @@ eccScene(
     scene.node(paused).signal('SIGSTOP');
     await untilWritten(scene, () => setText(scene.client(...others), 'colour', 'blue'));
     // Soon enough that the connections, which nobody answers on, have not been given up.
-    const answers = readers.map((reader) => getText(reader, 'colour'));
+    const answers = readers.map((reader) => reader.get('colour'));
     await new Promise((resolve) => setImmediate(resolve)); // requests of one turn leave at its end
     scene.node(paused).signal('SIGCONT');
 

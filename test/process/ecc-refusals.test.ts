@@ -7,7 +7,7 @@ import { connect } from 'node:net';
 import { expect } from 'vitest';
 import { parseAddress } from '../../src/base/address.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';
-import { getText, setText } from './harness.js';
+import { setText } from './harness.js';
 
 eccScene(
   'a node of another mode or another code is not listened to, and both are named',
@@ -52,8 +52,8 @@ eccScene(
     const frames = [randomBytes(64), Buffer.alloc(1024), Buffer.from('GET / HTTP/1.1\r\n\r\n'), randomBytes(1_000_000)];
     for (const id of scene.founders) for (const bytes of frames) await shout(scene.planOf(id).data, bytes);
 
-    expect(await getText(client, 'fruit')).toBe('cherry');
-    await setText(client, 'fruit', 'plum');
+    expect(await client.get('fruit')).toBe('cherry');
+    await client.set('fruit', 'plum');
     const after = await untilRedundant(scene);
     expect(after.map?.groups).toEqual(before.map?.groups);
   },

@@ -1,5 +1,6 @@
 /** Tests the guarantees of a graceful shutdown (SIGTERM) in ecc mode. */
 import { expect } from 'vitest';
+import { retryTransient } from '../support/retry-transient.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { Load } from './load/load.js';
 
@@ -55,7 +56,7 @@ eccScene(
     const client = scene.client();
     const keys = Array.from({ length: 400 }, (_, i) => `value:${i}`);
     const valueOf = (key: string): string => key.padEnd(60_000, '.');
-    for (const key of keys) await client.set(key, valueOf(key));
+    for (const key of keys) await retryTransient(() => client.set(key, valueOf(key)));
 
     for (const id of ['n3', 'n2']) {
       scene.node(id).signal('SIGTERM');

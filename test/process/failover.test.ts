@@ -4,6 +4,7 @@
 import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import type { DcacheClient } from '../../src/client/client.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { scene, type Scene } from './harness.js';
 
 const IN_FLIGHT = 64;
@@ -66,7 +67,7 @@ scene('increments in flight when the leader is killed count once or not at all, 
 scene('reads in flight when the leader is killed are sent again by the client: none fails', async (scene) => {
   await scene.startAll();
   const client = scene.client();
-  await client.set('colour', 'red');
+  await retryTransient(() => client.set('colour', 'red'));
   let read = 0;
   await acrossAFailover(
     scene,

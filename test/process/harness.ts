@@ -9,6 +9,7 @@ import { DcacheClient } from '../../src/client/client.js';
 import type { ChildOptions } from '../support/child.js';
 import { commandHere } from '../support/command-here.js';
 import { ProcessCluster, type ClusterShape } from '../support/process-cluster.js';
+import { retryTransient } from '../support/retry-transient.js';
 
 /** For a machine that has a lot else to do, and longer than any one wait; on an idle one a scene takes a few seconds. */
 export const SCENE_TIMEOUT_MS = 900_000;
@@ -92,8 +93,9 @@ export async function playScene(
   }
 }
 
+/** Sets a key, and retries transient failures. To assert that a write succeeds at once, use the client directly. */
 export async function setText(client: DcacheClient, key: string, value: string): Promise<number> {
-  return (await client.set(key, value)).version;
+  return (await retryTransient(() => client.set(key, value))).version;
 }
 
 /** Values of all these keys; asked for again where a busy machine had no time for some of them. */
@@ -110,7 +112,7 @@ export function readAll(
   );
 }
 
-/** Undefined when there is no such key. */
+/** Reads a key, and retries transient failures. Returns undefined if there is no such key. */
 export function getText(client: DcacheClient, key: string): Promise<string | undefined> {
-  return client.get(key);
+  return retryTransient(() => client.get(key));
 }

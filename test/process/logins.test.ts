@@ -7,6 +7,7 @@ import { expect, test } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
 import { DcacheClient } from '../../src/index.js';
 import type { ClusterShape } from '../support/process-cluster.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { untilWritten } from './ecc-scene.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 
@@ -33,7 +34,7 @@ test.each([
     scene.credentials = { tls: { clusterSecret: secret } };
     await scene.startAll({ 'cluster-secret-file': 'secret' });
     const old = new DcacheClient({ endpoints: scene.endpoints });
-    await old.set('shop:1', 'before there were users');
+    await retryTransient(() => old.set('shop:1', 'before there were users'));
 
     await scene.until('the cluster can have users', async () => {
       const words = ['user', 'set', 'default', '--role', 'admin', '--no-password'];

@@ -10,6 +10,7 @@ import { planConnections } from '../../src/security/connection-limits.js';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { untilRedundant } from './ecc-scene.js';
 import { readAll, Scene } from './harness.js';
 
@@ -114,7 +115,7 @@ describe.skipIf(!MAY_MOUNT)('under a cgroup limit (takes root to try)', () => {
       expect((await scene.cli(['cluster', 'status'])).stdout).toContain('memory limit: 44.0 MiB at n1, n2, n3');
       const client = scene.client();
       const fill = async (): Promise<void> => {
-        for (const key of KEYS) await client.set(key, valueOf(key));
+        for (const key of KEYS) await retryTransient(() => client.set(key, valueOf(key)));
       };
       await expect(fill()).rejects.toMatchObject({ code: 'STORE_FULL' });
     }));
@@ -128,7 +129,7 @@ describe.skipIf(!MAY_MOUNT)('under a cgroup limit (takes root to try)', () => {
       scene.script = underCgroup(80);
       await Promise.all(scene.founders.map((id) => scene.start(id, { 'max-memory': 'auto' })));
       await untilRedundant(scene);
-      await scene.client().mset(KEYS.map((key) => [key, key]));
+      await retryTransient(() => scene.client().mset(KEYS.map((key) => [key, key])));
       expect(await readAll(scene, scene.client(), KEYS)).toEqual(KEYS);
     }));
 
@@ -137,7 +138,7 @@ describe.skipIf(!MAY_MOUNT)('under a cgroup limit (takes root to try)', () => {
       const untilWhole = (): Promise<unknown> => (shape.mode === 'ecc' ? untilRedundant(scene) : scene.untilServing());
       await scene.startAll({ 'max-memory': 'off' });
       const client = scene.client();
-      for (const key of KEYS) await client.set(key, valueOf(key));
+      for (const key of KEYS) await retryTransient(() => client.set(key, valueOf(key)));
       await untilWhole();
       await scene.cli(['cluster', 'stop']);
       await Promise.all(scene.founders.map((id) => scene.node(id).ended));

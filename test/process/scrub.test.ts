@@ -3,21 +3,8 @@
  * actors/recovery/scrub.test.ts.
  */
 import { expect } from 'vitest';
-import type { DcacheClient } from '../../src/client/client.js';
-import { DcacheError } from '../../src/base/errors.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { scene, setText } from './harness.js';
-
-/** The same value again does no harm where an outcome is unknown: a busy machine may miss a node for a moment. */
-async function setSurely(client: DcacheClient, key: string, value: string): Promise<void> {
-  for (;;) {
-    try {
-      return void (await setText(client, key, value));
-    } catch (error) {
-      if (!(error instanceof DcacheError && error.outcome === 'unknown')) throw error;
-    }
-  }
-}
 
 eccScene(
   'cluster scrub checks all nodes, and says which one it could not check',
@@ -25,7 +12,7 @@ eccScene(
     await scene.startAll();
     await untilRedundant(scene);
     const client = scene.client('n1');
-    await Promise.all(Array.from({ length: 500 }, (_, i) => setSurely(client, `key-${i}`, 'x'.repeat(2_000))));
+    await Promise.all(Array.from({ length: 500 }, (_, i) => setText(client, `key-${i}`, 'x'.repeat(2_000))));
 
     await untilRedundant(scene); // as the command asks for, where it could not check everything
     const whole = await scene.cli(['cluster', 'scrub']);

@@ -1,6 +1,7 @@
 /** Tests repeated signals and forced exits. */
 import { beforeAll, expect } from 'vitest';
 import type { Child } from '../support/child.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { isAlive, takeDefaultPorts, useDefaultLayout } from './default-places.js';
 import { eccScene, untilRedundant } from './ecc-scene.js';
 import { readAll, type Scene } from './harness.js';
@@ -29,7 +30,7 @@ eccScene(
   async (scene) => {
     await scene.startAll();
     await untilRedundant(scene);
-    await scene.client().mset(KEYS.map((key) => [key, key]));
+    await retryTransient(() => scene.client().mset(KEYS.map((key) => [key, key])));
     for (const id of scene.founders) signalTwice(scene.node(id));
     for (const id of scene.founders) {
       expect(await scene.node(id).ended).toEqual({ exitCode: 0, signal: null });
@@ -63,7 +64,7 @@ eccScene(
       return cluster;
     };
     const first = await start();
-    await scene.client().mset(KEYS.map((key) => [key, key]));
+    await retryTransient(() => scene.client().mset(KEYS.map((key) => [key, key])));
     signalTwice(first);
     expect(await first.ended).toEqual({ exitCode: 0, signal: null });
 

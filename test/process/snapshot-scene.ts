@@ -3,6 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { DcacheClient } from '../../src/client/client.js';
+import { retryTransient } from '../support/retry-transient.js';
 import { setText, type Scene } from './harness.js';
 
 /** Small enough that a few hundred values make several snapshots, and a follower that was away needs one. */
@@ -19,7 +20,7 @@ export async function load(client: DcacheClient, from: number, to: number): Prom
 
 export async function expectAll(client: DcacheClient, count: number): Promise<void> {
   const keys = Array.from({ length: count }, (_, i) => `key ${i}`);
-  const values = await client.mget(keys);
+  const values = await retryTransient(() => client.mget(keys));
   expect(values).toEqual(keys.map((_, i) => `${VALUE} ${i}`));
 }
 

@@ -1,7 +1,7 @@
 /** Tests the guarantees of a graceful shutdown (SIGTERM). */
 import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
-import { getText, scene, setText } from './harness.js';
+import { getText, scene } from './harness.js';
 
 scene('a leader stopped under load hands over, exits with 0, and no write is lost or unknown', async (scene) => {
   await scene.startAll();
@@ -14,7 +14,7 @@ scene('a leader stopped under load hands over, exits with 0, and no write is los
   const writer = async (name: string): Promise<void> => {
     for (let i = 0; !stopped; i++) {
       try {
-        await setText(client, `${name} ${i}`, `${i}`);
+        await client.set(`${name} ${i}`, `${i}`);
         acknowledged.set(`${name} ${i}`, `${i}`);
       } catch (error) {
         failures.push(error instanceof DcacheError ? `${error.outcome}: ${error.message}` : error);

@@ -26,8 +26,8 @@ scene(
     await setText(client, 'before', 'kept');
 
     await scene.node(first).kill();
-    await setText(client, 'after', 'an election');
-    expect(await getText(client, 'before')).toBe('kept');
+    await client.set('after', 'an election');
+    expect(await client.get('before')).toBe('kept');
     const others = [...scene.plans.keys()].filter((id) => id !== first);
     expect(await scene.leader(...others)).not.toBe(first);
 
@@ -45,8 +45,8 @@ scene('when a follower is killed, nobody waits, and it catches up when it is bac
   const client = scene.client(leader);
 
   await scene.node(follower).kill();
-  await Promise.all(Array.from({ length: 50 }, (_, i) => setText(client, `key ${i}`, `value ${i}`)));
-  expect(await getText(client, 'key 7')).toBe('value 7');
+  await Promise.all(Array.from({ length: 50 }, (_, i) => client.set(`key ${i}`, `value ${i}`)));
+  expect(await client.get('key 7')).toBe('value 7');
 
   await scene.start(follower);
   const rows = await scene.untilEqual();
@@ -62,7 +62,7 @@ scene('when all three are killed and started again, every acknowledged value is 
   const writer = async (name: string): Promise<void> => {
     for (let i = 0; !killed; i++) {
       try {
-        await setText(client, `${name} ${i}`, `${i}`);
+        await client.set(`${name} ${i}`, `${i}`);
         acknowledged.set(`${name} ${i}`, `${i}`);
       } catch {
         return; // killed in the middle of this one: not acknowledged

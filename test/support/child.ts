@@ -21,10 +21,23 @@ export interface ChildOptions {
 }
 
 /** Children that live now: a test run that is cut short must not leave any behind. */
-const living = new Set<ChildProcess>();
+const living = new Set<Child>();
 process.once('exit', () => {
-  for (const child of living) child.kill('SIGKILL');
+  for (const child of living) child.signal('SIGKILL');
 });
+
+/** The children that ended last, oldest first. Some tests run hundreds of commands, so the number is limited. */
+const lastEnded: Child[] = [];
+const MAX_ENDED = 8;
+
+/** Returns the children that ended last, and those that are running. */
+export function recentChildren(): readonly Child[] {
+  return [...lastEnded, ...living];
+}
+
+export function forgetEndedChildren(): void {
+  lastEnded.length = 0;
+}
 
 export class Child {
   readonly name: string;
@@ -47,7 +60,7 @@ export class Child {
       env: { ...Object.fromEntries(inherited), NODE_EXTRA_CA_CERTS: '', ...env },
     });
     this.child = child;
-    living.add(child);
+    living.add(this);
     child.stdout.setEncoding('utf8').on('data', (text: string) => this.parts.stdout.push(text));
     child.stderr.setEncoding('utf8').on('data', (text: string) => this.parts.stderr.push(text));
     child.stdin.on('error', () => undefined); // a command that fails early does not read its input
@@ -55,7 +68,8 @@ export class Child {
     this.ended = new Promise((resolve, reject) => {
       child.once('error', reject);
       child.once('close', (exitCode, signal) => {
-        living.delete(child);
+        living.delete(this);
+        if (lastEnded.push(this) > MAX_ENDED) lastEnded.shift();
         this.end = { exitCode, signal };
         resolve(this.end);
       });
