@@ -11,6 +11,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Metrics } from '../base/metrics.js';
 import { slotOf } from '../cluster/slots.js';
 import { type Feature, type Features, featuresOf } from '../compat/features.js';
+import { fromPortable, toPortable } from '../compat/portable-collections.js';
 import { VersionGate } from '../compat/version-gate.js';
 import { Activity } from '../reports/activity/activity.js';
 import { RequestCounts } from '../reports/activity/request-counts.js';
@@ -28,6 +29,7 @@ import {
   type GetRequest,
   type KvRequest,
   requestBytes,
+  type ScanEntry,
 } from '../store/requests.js';
 import type { ScanReply } from '../store/scan/scan-page.js';
 import { type FastRequest, isLongScript, isScripted } from '../store/scripts.js';
@@ -237,10 +239,11 @@ export class RpcServer {
       return caller.onFailure(new DcacheError('INVALID_ARGUMENT', 'scripts are accepted only on the Redis port'));
     }
     if (this.refuses(authContext, request, caller)) return;
-    const asked = this.outcomes.begin(request, caller, forwarded ? undefined : authContext.address, 0);
+    const current = this.inCurrentForm(request);
+    const asked = this.outcomes.begin(current, caller, forwarded ? undefined : authContext.address, 0);
     // Between nodes, cursors travel as the data plane has them.
     if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), asked, authContext);
-    else this.plane.ask(request, requestTimeout(timeoutMs), forwarded, asked);
+    else this.plane.ask(current, requestTimeout(timeoutMs), forwarded, asked);
   }
 
   execute(authContext: AuthContext, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvAnswer> {
@@ -261,8 +264,13 @@ export class RpcServer {
       return this.gate.divert(authContext, request, caller, again, (part) => this.executeWithRetry(authContext, part));
     }
     if (this.refuses(authContext, request, caller)) return;
-    const asked = this.outcomes.begin(request, caller, authContext.address, FIRST_PAUSE_MS);
-    this.plane.ask(request, patienceWith(request), false, asked);
+    const current = this.inCurrentForm(request);
+    const asked = this.outcomes.begin(current, caller, authContext.address, FIRST_PAUSE_MS);
+    this.plane.ask(current, patienceWith(current), false, asked);
+  }
+
+  private inCurrentForm(request: KvRequest): KvRequest {
+    return request.type === 'transaction' && this.features.compactTrees ? fromPortable(request) : request;
   }
 
   executeWithRetry(authContext: AuthContext, request: KvRequest): Promise<KvAnswer> {
@@ -410,7 +418,12 @@ export class RpcServer {
         if (reply.type !== 'scan') return asked.onReply(reply);
         // Users may have changed meanwhile.
         if (this.refuses(authContext, request, asked)) return;
-        const entries = authContext.visible(reply.entries);
+        let entries: readonly ScanEntry[];
+        try {
+          entries = authContext.visible(reply.entries).map(toPortable);
+        } catch (error) {
+          return asked.onFailure(asDcacheError(error));
+        }
         asked.onReply({ ...reply, entries, cursor: sealCursor(reply.cursor, clusterId, prefix) });
       },
       onFailure: (error) => asked.onFailure(error),

@@ -53,6 +53,12 @@ export const CLUSTER_VERSIONS = [
       'content stamps of watched streams, empty keys that scripts declare, and scripts within transactions',
     ].join('; '),
   },
+  {
+    version: 8,
+    release: '0.4.0',
+    switchesOn:
+      'small records for large collections, compact sorted sets, and pushes and pops that write only the head of a list',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

@@ -69,6 +69,11 @@ export const FEATURE_VERSIONS = {
   scriptsInTransactions: 7,
   /** The map lists former members, whose images stay valid until their group is written to (former-members.ts). */
   formerMembers: 7,
+
+  /** Large collections have small buckets and a page table (store/hashes/bucket-tables.ts). */
+  smallRecords: 8,
+  /** Lists and sorted sets may have the forms of types/tree-root.ts. */
+  compactTrees: 8,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -18,6 +18,8 @@ export interface Fields {
 /** The fields in which a list, sorted set or stream is stored. */
 export interface CollectionFields extends Fields {
   readonly key: Uint8Array;
+  /** Whether all nodes read every form of types/tree-root.ts. */
+  readonly allowsCompactTrees: boolean;
   /** Keeps the changes, which are otherwise dropped when the command ends. A collection without fields is deleted. */
   save(): void;
 }

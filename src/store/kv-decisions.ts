@@ -16,9 +16,9 @@ import { get, inspect } from './commands/get.js';
 import { set } from './commands/set.js';
 import { type Present, storedExpiry } from './commands/write-options.js';
 import { bucketsFor } from './hashes/hash-answers.js';
-import { type HashDraft, stepsFor } from './hashes/hash-draft.js';
+import type { HashDraft } from './hashes/hash-draft.js';
 import { editHash, renameHash } from './hashes/hash-edits.js';
-import { bucketBytesFor } from './hashes/hash-store.js';
+import { largeBytesFor, stepsFor } from './hashes/bucket-sizes.js';
 import type { ValueWrite } from './log/logged-writes.js';
 import {
   type KeyReply,
@@ -224,7 +224,7 @@ export class KvDecisions implements StoreKeys {
   ): { readonly result: Result; readonly version: number } {
     const { segments } = this;
     const version = this.deps.nextVersion(key);
-    const steps = stepsFor(changedBytes, bucketBytesFor(segments.partition.table.layout, key));
+    const steps = stepsFor(changedBytes, largeBytesFor(segments.partition.table.layout, key));
     const { result, isChanged } = editHash(segments, key, version, this.timeMs, steps, edit, of);
     const now = this.find(key);
     if (isChanged && now !== undefined) this.deps.onWritten?.(version);

@@ -107,18 +107,20 @@ export class SegmentKvStore implements KvStore {
   }
 
   get memoryRules(): MemoryRules {
-    const { maxBytes, policy, keepsLarge, knowsCollections } = this.segments.cap;
+    const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords } = this.segments.cap;
     return {
       maxBytes,
       policy,
       ...(keepsLarge ? { keepsLarge } : {}),
       ...(knowsCollections ? { knowsCollections } : {}),
+      ...(hasSmallRecords ? { hasSmallRecords } : {}),
     };
   }
 
   setMemoryRules(rules: MemoryRules): void {
     if (!sameRules(rules, this.memoryRules)) this.segments.setCap(rules.maxBytes, rules.policy, rules.keepsLarge);
     this.segments.cap.knowsCollections ||= rules.knowsCollections === true;
+    this.segments.cap.hasSmallRecords ||= rules.hasSmallRecords === true;
   }
 
   applyReadMarks(marks: readonly number[]): void {
@@ -255,6 +257,7 @@ export class SegmentKvStore implements KvStore {
     this.segments = this.newStore(this.seed);
     this.segments.setCap(before.cap.maxBytes, before.cap.policy);
     this.segments.cap.knowsCollections = before.cap.knowsCollections;
+    this.segments.cap.hasSmallRecords = before.cap.hasSmallRecords;
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;
     before.dispose();

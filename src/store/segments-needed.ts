@@ -13,11 +13,10 @@ import { IndexCursor } from './index/hash-index.js';
 import { type Location, segmentOf } from './segments/layout.js';
 import type { PartitionStore } from './segments/partition-store.js';
 import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from './segments/record.js';
-import { changedBytes, namesOf } from './commands/change-hash.js';
+import { namesOf } from './commands/change-hash.js';
 import { SIGNPOST } from './hashes/bucket-records.js';
 import { bucketsFor } from './hashes/hash-answers.js';
-import { neighbours, stepsFor } from './hashes/hash-draft.js';
-import { bucketBytesFor, StoredHash } from './hashes/hash-store.js';
+import { StoredHash } from './hashes/stored-hash.js';
 import type { HashChange, FieldQuery, KeyRequest, KvRequest, ReadRequest } from './requests.js';
 import { decodePosition } from './scan/scan-cursor.js';
 import type { SegmentStore } from './segments/segment-store.js';
@@ -82,12 +81,7 @@ function neededForChange(partition: PartitionStore, key: Uint8Array, change: Has
   if (change.type === 'rename') {
     return new Set([...neededFor(partition, key, true), ...neededForHash(partition, change.from, () => [])]);
   }
-  return neededForHash(partition, key, (hash) => {
-    const steps = stepsFor(changedBytes(change), bucketBytesFor(partition.table.layout, key));
-    // Those that may be split or joined with it are read if they are here. So what is damaged has to be found before, and dropped.
-    for (const bucket of neighbours(hash.buckets, steps)) hash.isReadable(bucket);
-    return bucketsFor(hash, { type: 'fields', names: namesOf(change) });
-  });
+  return neededForAnswer(partition, key, { type: 'fields', names: namesOf(change) });
 }
 
 /** Returns the segments needed to find the hash at `key` and its wanted buckets. */

@@ -9,9 +9,8 @@ import { growthBytes, valueSteps, withoutLastDeletes } from './commands/transact
 import { HEAD_VALUE_BYTES } from './segments/fragments.js';
 import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './segments/record.js';
 import { segmentCharge } from './segments/segment.js';
-import { applyChange, changedBytes } from './commands/change-hash.js';
-import { BucketMissing, type HashDraft, stepsFor } from './hashes/hash-draft.js';
-import { bucketBytesFor, type HashCost, NO_COST } from './hashes/hash-store.js';
+import { prepareChange } from './commands/change-hash.js';
+import { type HashCost, NO_COST } from './hashes/hash-store.js';
 import { costOfRuns } from './commands/hash-runs.js';
 import type { KeyRequest, KeyWrite } from './requests.js';
 import type { SegmentStore } from './segments/segment-store.js';
@@ -63,43 +62,22 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
 /** Returns the cost of a TTL change. For a large value only the head is rewritten. */
 function costOfLifetime(store: SegmentStore, key: Uint8Array, valueBytes: number): WriteCost {
   const isLarge = valueBytes > store.partition.table.layout.fragmentAboveBytes;
-  return { bytes: placed(store, key.length, isLarge ? HEAD_VALUE_BYTES : valueBytes), grows: false };
+  return { bytes: placed(store, key.length, isLarge ? store.entry.storedBytes : valueBytes), grows: false };
 }
 
-function costOfChange(store: SegmentStore, { key, change }: ChangeHash): WriteCost {
-  const steps = stepsFor(changedBytes(change), bucketBytesFor(store.partition.table.layout, key));
-  return placedBuckets(
-    store,
-    key.length,
-    costOfEdit(store, key, steps, (draft) => applyChange(draft, change)),
-  );
-}
-
-/** Returns the most that `SegmentStore.editHash` would write for this edit. It changes nothing. */
-function costOfEdit(
-  store: SegmentStore,
-  key: Uint8Array,
-  steps: number,
-  edit: (draft: HashDraft) => unknown,
-): HashCost {
-  const { hashes } = store;
+function costOfChange(store: SegmentStore, request: ChangeHash): WriteCost {
+  const { key } = request;
   const isThere = store.lookUp(key, store.clockMs) === 'hit';
-  if (isThere && !store.entry.isHash) return NO_COST;
-  const before = isThere ? hashes.found(key) : undefined;
-  const draft = hashes.draft(key, before, steps);
-  try {
-    edit(draft);
-  } catch (error) {
-    if (!(error instanceof BucketMissing)) throw error;
-    // It begins anew.
-    const fresh = hashes.draft(key, undefined, steps);
-    edit(fresh);
-    return hashes.costOf(key, undefined, fresh);
-  }
-  return hashes.costOf(key, before, draft);
+  if (isThere && !store.entry.isHash) return FREE;
+  // A collection that has lost a bucket is replaced by a new one.
+  const prepared =
+    (isThere ? prepareChange(store, request, store.hashes.found(key)) : undefined) ??
+    prepareChange(store, request, undefined);
+  return placedBuckets(store, key.length, prepared?.plan ?? NO_COST);
 }
 
-function placedBuckets(store: SegmentStore, keyBytes: number, { bytes, records, grows }: HashCost): WriteCost {
+/** Returns the cost of writing the records of a collection. */
+export function placedBuckets(store: SegmentStore, keyBytes: number, { bytes, records, grows }: HashCost): WriteCost {
   if (records === 0) return FREE;
   const { largestBytes, fragmentAboveBytes } = store.partition.table.layout;
   const isOneSegment = bytes <= largestBytes;

@@ -1,40 +1,50 @@
 /**
  * This module implements a counted B+ tree, whose nodes store the number of elements below each child (Knuth, The Art
  * of Computer Programming 3, 6.2.3), so that elements are found, inserted and removed by rank. Lists, sorted sets and
- * streams are built on it. A command reads and writes only a few pages (page.ts), whatever the size.
+ * streams are built on it. A command reads and writes only the root (tree-root.ts) and a few pages (page.ts).
  *
- *   root   := count(varint) height(varint) next number(varint) page          height 0: the page has elements
  *   branch := implied(varint) page
  *
  * The *implied* child of a branch is the one below which the last change happened. Its count is the branch's count
- * minus those of the other children, so the next change there need not write the branch: a push or pop writes the root
- * and one page, at any height.
+ * minus those of the other children, so the next change there need not write the branch: a push writes the root and one
+ * leaf, at any height.
+ *
+ * Pages of any size are read. The larger ones of release 0.3.0 are split when something is inserted into them.
  */
 import { ByteReader } from '../base/byte-reader.js';
-import { bytesEqual, EMPTY_BYTES, fromLatin1 } from '../base/bytes.js';
+import { bytesEqual, EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { Paced } from '../base/paced.js';
+import { PAGE_FIELD, ROOT_FIELD } from '../store/hashes/bucket-tables.js';
 import type { Fields } from '../store/keyspace.js';
-import { encodeChild, Page, withNumbers } from './page.js';
+import { encodeChild, Page, shortestSeparator, withNumbers } from './page.js';
+import { type TreeForm, TreeRoot } from './tree-root.js';
 
 export interface OrderedOptions {
   /** Whether the elements are ordered by their bytes. */
   readonly isSorted: boolean;
   /** The length of the prefix that distinguishes sorted elements. The default is the whole element. */
   readonly keyBytes?: number;
-  /** The approximate size of a page. A larger element gets its own page. */
+  /** The size at which a page of small items is split. */
   readonly pageBytes?: number;
+  /** The size up to which the root holds all elements. The default is that of a page. */
+  readonly rootBytes?: number;
 }
 
-export const PAGE_BYTES = 1024;
+/** A page is between half and completely full, so it has about 256 bytes. */
+const PAGE_BYTES = 320;
+/** Lists and streams are written at their ends, where a page is half full on average. */
+export const SEQUENCE_PAGE_BYTES = 448;
+/** The size up to which a collection is one page. */
+export const ONE_PAGE_BYTES = 1024;
+/** A page may have this many items, and this many times its usual size, because each page costs a record. */
+const FEW_ITEMS = 4;
 /** The bytes that are read between two pauses, which take a few milliseconds. */
 const BYTES_A_PIECE = 128 * 1024;
 /** With more pages in memory, a command could do much work that its script is not charged for. */
-const MOST_REUSED_PAGES = 8;
+const MOST_REUSED_PAGES = 24;
 /** The pages that are removed between two pauses. */
 const PAGES_A_PIECE = 1_000;
-const ROOT = 'r';
-const PAGE = 'p';
 
 /** One step of a descent: a page and the index of the wanted item in it. */
 interface Step {
@@ -44,48 +54,59 @@ interface Step {
 }
 
 export class CountedBTree {
-  count = 0;
+  /** A list may change the push buffer in it, and then sets `isRootChanged`. */
+  readonly header: TreeRoot;
+  isRootChanged = false;
   private readonly store: Fields;
   private readonly keyBytes: number;
   private readonly pageBytes: number;
+  private readonly rootBytes: number;
   private root: Page;
   /** All other pages that have been read or created, by number. Their counts are all accurate. */
-  private readonly pages = new Map<number, Page>();
+  private pages: Map<number, Page> | undefined;
   /**
-   * The level of each page that must be written, or removed if it no longer exists, by number. Level 0 is a leaf. The
-   * root has number 0.
+   * The level of each page other than the root that must be written, or removed if it no longer exists, by number.
+   * Level 0 is a leaf.
    */
-  private readonly changed = new Map<number, number>();
-  private height = 0;
-  private nextNumber = 1;
+  private changed: Map<number, number> | undefined;
 
   constructor(store: Fields, options: OrderedOptions) {
-    const root = store.get(ROOT);
     this.store = store;
     this.keyBytes = options.isSorted ? (options.keyBytes ?? Infinity) : 0;
     this.pageBytes = options.pageBytes ?? PAGE_BYTES;
-    const reader = new ByteReader(root ?? EMPTY_BYTES);
-    if (root !== undefined) {
-      this.count = reader.varint();
-      this.height = reader.varint();
-      this.nextNumber = reader.varint();
-    }
-    this.root = new Page(reader.raw(reader.remaining));
+    this.rootBytes = options.rootBytes ?? this.pageBytes;
+    this.header = new TreeRoot(store.get(ROOT_FIELD));
+    this.root = new Page(this.header.page);
   }
 
-  get isSaved(): boolean {
-    return this.changed.size === 0;
+  get count(): number {
+    return this.header.count;
+  }
+
+  get isOnePage(): boolean {
+    return this.header.height === 0;
+  }
+
+  get form(): TreeForm {
+    return this.header.form;
+  }
+
+  /** Changes the form. A tree with short separators cannot become plain again. */
+  convertTo(form: TreeForm): void {
+    if (this.form === 'deque') for (const place of [0, this.count - 1]) this.markChanged(this.descend(place).number, 0);
+    this.header.form = form;
+    this.isRootChanged = true;
   }
 
   /** See `OpenCollection`. */
   get isReusable(): boolean {
-    return this.changed.size === 0 && this.pages.size <= MOST_REUSED_PAGES;
+    return !this.isRootChanged && (this.pages?.size ?? 0) <= MOST_REUSED_PAGES;
   }
 
   /** Returns the element at a rank, or undefined if there is none. */
   at(place: number): Uint8Array | undefined {
     if (place < 0 || place >= this.count) return undefined;
-    const { page, index } = this.descend(place, []);
+    const { page, index } = this.descend(place);
     return page.element(index);
   }
 
@@ -94,15 +115,21 @@ export class CountedBTree {
     const found: Uint8Array[] = [];
     const end = Math.min(to, this.count);
     for (let place = Math.max(0, from), bytes = 0; place < end;) {
-      if (bytes >= BYTES_A_PIECE) {
-        bytes = 0;
-        yield;
+      const path: Step[] = [];
+      let { page, index } = this.descend(place, path);
+      const above = path.at(-1);
+      for (let next = (above?.index ?? 0) + 1; ; next++) {
+        const count = Math.min(page.length - index, end - place);
+        page.collect(index, index + count, skippedBytes, found);
+        place += count;
+        bytes += page.bytes.length;
+        if (place === end || above === undefined || next === above.page.length || bytes >= BYTES_A_PIECE) break;
+        page = this.child(above.page, next, 0);
+        index = 0;
       }
-      const { page, index } = this.descend(place, []);
-      const count = Math.min(page.length - index, end - place);
-      page.collect(index, index + count, skippedBytes, found);
-      place += count;
-      bytes += page.bytes.length;
+      if (place === end || bytes < BYTES_A_PIECE) continue;
+      bytes = 0;
+      yield;
     }
     return found;
   }
@@ -112,30 +139,30 @@ export class CountedBTree {
    * until the next change.
    */
   pageAt(place: number): { readonly page: Page; readonly first: number } {
-    const { page, index } = this.descend(place, []);
+    const { page, index } = this.descend(place);
     return { page, first: place - index };
   }
 
   /** Returns the number of elements before `key`, whether or not it is present. The elements must be sorted. */
   rankOf(key: Uint8Array): number {
-    let [page, place] = [this.root, 0];
-    for (let level = this.height; level > 0; level--) {
-      const index = page.childFor(key);
-      place += page.countBefore(index);
-      page = this.pages.get(page.numberAt(index)) ?? this.child(page, index, level - 1);
-    }
-    return place + page.rankOf(key);
+    const path: Step[] = [];
+    let place = this.search(key, path).index;
+    for (const { page, index } of path) place += page.countBefore(index);
+    return place;
   }
 
+  /** Inserts an element by rank. With short separators, the rank determines the leaf only at the end. */
   insert(place: number, element: Uint8Array): void {
     const path: Step[] = [];
-    // Behind the one before, so that no page but the very first gets another beginning.
+    // It goes behind its predecessor, so that no page but the very first gets another first element.
     const { page, number, index } = this.descend(Math.max(0, place - 1), path);
-    const at = place === 0 ? 0 : index + 1;
-    page.splice(at, 0, element);
-    this.changed.set(number, 0);
-    this.addToCounts(path, 1);
-    this.split(path, page, at);
+    this.insertAt(path, { page, number, index: place === 0 ? 0 : index + 1 }, element);
+  }
+
+  /** Inserts an element in sorted order. */
+  add(element: Uint8Array): void {
+    const path: Step[] = [];
+    this.insertAt(path, this.search(element, path), element);
   }
 
   removeAt(place: number): void {
@@ -159,54 +186,48 @@ export class CountedBTree {
     return count;
   }
 
-  /** Removes up to `most` elements from rank `from` on, as far as they are on one page, and returns their number. */
-  private discardFromPage(from: number, most: number): number {
-    const path: Step[] = [];
-    const { page, number, index } = this.descend(from, path, most);
-    const above = path.at(-1);
-    const gone = Math.min(most, (above?.page.countAt(above.index) ?? this.count) - index);
-    if (page.length > 0) page.splice(index, gone);
-    this.changed.set(number, 0);
-    this.addToCounts(path, -gone);
-    this.rebalance(path, page, from > 0 && index === 0 && this.keyBytes > 0);
-    return gone;
-  }
-
   /** Writes the changed pages to the store, the root last. */
   save(): void {
-    if (this.changed.size === 0) return;
-    for (const [number, level] of this.changed) {
-      if (number === 0) continue;
-      const page = this.pages.get(number);
-      if (page === undefined) this.store.delete(PAGE + number);
-      else {
-        page.implied = Math.min(page.implied, page.length - 1);
-        this.store.set(PAGE + number, level === 0 ? page.bytes : withNumbers([page.implied], page.bytes));
-      }
-    }
-    this.changed.clear();
-    if (this.count === 0) this.store.delete(ROOT);
-    else this.store.set(ROOT, withNumbers([this.count, this.height, this.nextNumber], this.root.bytes));
+    if (!this.isRootChanged) return;
+    this.changed?.forEach((level, number) => {
+      const page = this.pages?.get(number);
+      if (page === undefined) return this.store.delete(PAGE_FIELD + number);
+      page.implied = Math.min(page.implied, page.length - 1);
+      page.hasPopped = false;
+      this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : withNumbers([page.implied], page.bytes));
+    });
+    this.changed = undefined;
+    this.isRootChanged = false;
+    if (this.count === 0) this.store.delete(ROOT_FIELD);
+    else this.store.set(ROOT_FIELD, this.header.encode(this.root.bytes));
+  }
+
+  /** @param number 0 for the root, which is written with every change. */
+  private markChanged(number: number, level: number): void {
+    if (number !== 0) (this.changed ??= new Map()).set(number, level);
   }
 
   /** @param level The level of the child. */
   private child(parent: Page, index: number, level: number): Page {
     const number = parent.numberAt(index);
-    return this.pages.get(number) ?? this.takeChild(parent, index, level, this.store.get(PAGE + number));
+    let page = this.pages?.get(number);
+    if (page !== undefined) return page;
+    const bytes = this.store.get(PAGE_FIELD + number);
+    if (bytes === undefined) throw pageMissing();
+    const count = parent.countAt(index);
+    page = level === 0 ? this.decodeLeaf(bytes, number, count) : decodeBranch(bytes, count);
+    (this.pages ??= new Map()).set(number, page);
+    return page;
   }
 
-  private takeChild(parent: Page, index: number, level: number, bytes: Uint8Array | undefined): Page {
-    if (bytes === undefined) throw pageMissing();
-    let page: Page;
-    if (level === 0) page = new Page(bytes);
-    else {
-      const reader = new ByteReader(bytes);
-      const implied = reader.varint();
-      page = new Page(reader.raw(reader.remaining));
-      page.implied = implied;
-      page.addToCount(implied, parent.countAt(index) - page.countBefore(page.length));
-    }
-    this.pages.set(parent.numberAt(index), page);
+  private decodeLeaf(bytes: Uint8Array, number: number, count: number): Page {
+    const page = new Page(bytes);
+    const popped = page.length - count;
+    if (popped === 0) return page;
+    const { firstLeaf, lastLeaf } = this.header;
+    if (popped < 0 || ((number | 0) !== firstLeaf && (number | 0) !== lastLeaf)) throw pageMissing();
+    page.splice((number | 0) === firstLeaf ? 0 : count, popped);
+    page.hasPopped = true;
     return page;
   }
 
@@ -216,67 +237,166 @@ export class CountedBTree {
    * @param unwanted The number of elements from there on that are not needed. A page that holds only those is not read,
    *   and an empty page stands in for it.
    */
-  private descend(place: number, path: Step[], unwanted = 0): Step {
+  private descend(place: number, path?: Step[], unwanted = 0): Step {
     let { root: page, count } = this;
     let number = 0;
     let at = place;
-    for (let level = this.height; level > 0; level--) {
+    for (let level = this.header.height; level > 0; level--) {
       let index = 0;
       if (2 * at < count)
         for (; index < page.length - 1 && at >= page.countAt(index); index++) at -= page.countAt(index);
       else for (index = page.length, at -= count; index > 0 && at < 0;) at += page.countAt(--index);
-      path.push({ page, number, index });
+      path?.push({ page, number, index });
       number = page.numberAt(index);
       count = page.countAt(index);
       if (level === 1 && at === 0 && count > 0 && count <= unwanted)
         return { page: new Page(EMPTY_BYTES), number, index: 0 };
-      page = this.pages.get(number) ?? this.child(page, index, level - 1);
+      page = this.child(page, index, level - 1);
     }
     if (page.length !== count || at < 0 || (at >= count && this.count > 0)) throw pageMissing();
     return { page, number, index: at };
   }
 
+  /** Descends to where a key is or belongs. */
+  private search(key: Uint8Array, path: Step[]): Step {
+    let page = this.root;
+    let number = 0;
+    for (let level = this.header.height; level > 0; level--) {
+      const index = page.childFor(key);
+      path.push({ page, number, index });
+      number = page.numberAt(index);
+      page = this.child(page, index, level - 1);
+    }
+    return { page, number, index: page.rankOf(key) };
+  }
+
   private addToCounts(path: readonly Step[], more: number): void {
-    this.count += more;
-    let level = this.height;
+    this.header.count += more;
+    this.isRootChanged = true;
+    let level = this.header.height;
     for (const { page, number, index } of path) {
       page.addToCount(index, more);
-      if (page.implied !== index) this.changed.set(number, level);
+      if (page.implied !== index) this.markChanged(number, level);
       level--;
       page.implied = index;
     }
   }
 
-  /**
-   * Splits a page that has grown too large, and propagates the split upwards.
-   * @param at The index of the insertion.
-   */
-  private split(path: Step[], grown: Page, at: number): void {
-    let [page, place] = [grown, at];
-    for (let level = 0; page.bytes.length > this.pageBytes && page.length > (level > 0 ? 3 : 1); level++) {
-      // What is added at an end fills its pages.
-      const upper = page.cut(place === page.length - 1 ? place : place === 0 ? 1 : page.middle);
-      const step = path.pop();
-      if (step === undefined) {
-        this.root = new Page(EMPTY_BYTES);
-        this.adopt(this.root, 0, page, level);
-        this.adopt(this.root, 1, upper, level);
-        this.height++;
-        return;
-      }
-      [page, place] = [step.page, step.index + 1];
-      this.adopt(page, place, upper, level);
-      page.addToCount(step.index, -page.countAt(place));
-      this.changed.set(step.number, level + 1);
+  private insertAt(path: Step[], leaf: Step, element: Uint8Array): void {
+    const { page, number, index } = leaf;
+    this.addToCounts(path, 1);
+    const isAtEnd = index === page.length || (index === 0 && this.keyBytes === 0);
+    const isFull = !this.fits(page.length + 1, page.bytes.length + 1 + element.length, 0);
+    const above = isAtEnd && isFull ? path.pop() : undefined;
+    if (above === undefined) {
+      page.splice(index, 0, element);
+      this.markChanged(number, 0);
+      return this.split(path, page, index, 0);
     }
+    // The element starts a new leaf. The full one stays as it is, but only an end leaf may hold popped elements.
+    if (page.hasPopped) this.markChanged(number, 0);
+    const fresh = new Page(EMPTY_BYTES);
+    fresh.splice(0, 0, element);
+    const at = above.index + (index === 0 ? 0 : 1);
+    above.page.addToCount(above.index, -1);
+    this.adopt(above.page, at, fresh, 0, page);
+    above.page.implied = at;
+    this.markChanged(above.number, 1);
+    this.split(path, above.page, at, 1);
   }
 
-  private adopt(parent: Page, index: number, page: Page, level: number): void {
-    const number = this.nextNumber++;
-    this.pages.set(number, page);
-    this.changed.set(number, level);
-    const count = level === 0 ? page.length : page.countBefore(page.length);
-    parent.splice(index, 0, encodeChild(count, number, this.firstOf(page, level)));
+  /** Returns whether a page other than the root may have this many items and bytes. */
+  private fits(items: number, bytes: number, level: number): boolean {
+    return bytes <= this.pageBytes * (items <= FEW_ITEMS ? FEW_ITEMS : 1) || items <= (level > 0 ? 3 : 1);
+  }
+
+  /** Every change writes the root, so it is kept small where the branches below it are rarely written. */
+  private fitsRoot(items: number, bytes: number, level: number): boolean {
+    if (level === 0) return bytes <= this.rootBytes || items <= 1;
+    return bytes <= (this.keyBytes === Infinity ? this.pageBytes : this.pageBytes / 4) || items <= 3;
+  }
+
+  /**
+   * Splits a page if it has grown too large, and propagates the split upwards.
+   * @param at The index of the insertion.
+   */
+  private split(path: Step[], page: Page, at: number, level: number): void {
+    let above = path.pop();
+    const { length, bytes } = page;
+    if (above === undefined ? this.fitsRoot(length, bytes.length, level) : this.fits(length, bytes.length, level))
+      return;
+    // Insertions at an end fill their pages.
+    const isEven = (above === undefined && level > 0) || (at > 0 && at < length - 1);
+    if (above === undefined) {
+      this.root = new Page(EMPTY_BYTES);
+      this.adopt(this.root, 0, page, level, undefined);
+      this.header.height++;
+      above = { page: this.root, number: 0, index: 0 };
+    }
+    const isOversized = bytes.length > 2 * this.pageBytes && length > FEW_ITEMS + 1;
+    const halves = isOversized
+      ? [page]
+      : [page, page.cut(isEven ? Math.min(page.middle, length - 1) : Math.max(1, at))];
+    const pieces = halves.flatMap((half) => this.cutToFit(half, level));
+    const { page: parent, number, index } = above;
+    for (const [i, piece] of pieces.entries()) {
+      if (i === 0) continue;
+      this.adopt(parent, index + i, piece, level, pieces[i - 1]);
+      parent.addToCount(index, -parent.countAt(index + i));
+    }
+    this.markChanged(number, level + 1);
+    this.split(path, parent, at === 0 && index === 0 ? 0 : index + pieces.length - 1, level + 1);
+  }
+
+  /** Cuts a page into full ones, of which it is the first. */
+  private cutToFit(page: Page, level: number): Page[] {
+    let items = 1;
+    while (items < page.length && this.fits(items + 1, page.startOf(items + 1), level)) items++;
+    return items === page.length ? [page] : [page, ...this.cutToFit(page.cut(items), level)];
+  }
+
+  /** @param previous The page before it in a sorted tree. */
+  private adopt(parent: Page, index: number, page: Page, level: number, previous: Page | undefined): void {
+    const number = this.header.nextNumber++;
+    (this.pages ??= new Map()).set(number, page);
+    this.markChanged(number, level);
+    let separator = this.firstOf(page, level);
+    if (level === 0 && this.hasShortSeparators)
+      separator = previous ? shortestSeparator(previous.element(previous.length - 1), separator) : EMPTY_BYTES;
+    parent.splice(index, 0, encodeChild(level === 0 ? page.length : page.countBefore(page.length), number, separator));
+  }
+
+  private get hasShortSeparators(): boolean {
+    return this.form === 'separated' || this.form === 'compact';
+  }
+
+  /** Removes up to `most` elements from rank `from` on, as far as they are on one page, and returns their number. */
+  private discardFromPage(from: number, most: number): number {
+    const path: Step[] = [];
+    const { page, number, index } = this.descend(from, path, most);
+    const above = path.at(-1);
+    const gone = Math.min(most, (above?.page.countAt(above.index) ?? this.count) - index);
+    const isAtEnd = from === 0 || from + gone === this.count;
+    // The memory of large elements is freed at once.
+    const isLazy = isAtEnd && this.form === 'deque' && page.bytes.length <= FEW_ITEMS * this.pageBytes;
+    if (page.length > 0) page.splice(index, gone);
+    this.addToCounts(path, -gone);
+    if (isLazy && page.length > 0) this.notePopped(page, number, from === 0);
+    else this.markChanged(number, 0);
+    // A small page at an end is not merged, because the next pops will empty it.
+    if (above !== undefined && (page.length === 0 || !isAtEnd))
+      this.rebalance(path, page, from > 0 && index === 0 && this.keyBytes > 0 && !this.hasShortSeparators);
+    return gone;
+  }
+
+  private notePopped(page: Page, number: number, isFirst: boolean): void {
+    const { header } = this;
+    page.hasPopped = true;
+    if (isFirst) header.firstLeaf = number | 0;
+    else {
+      header.lastLeaf = number | 0;
+      if (header.firstLeaf === header.lastLeaf) header.firstLeaf = ~header.lastLeaf;
+    }
   }
 
   /**
@@ -284,29 +404,29 @@ export class CountedBTree {
    * @param hasNewFirst Whether the page has lost its first element, which its parent may use as a separator.
    */
   private rebalance(path: readonly Step[], shrunk: Page, hasNewFirst: boolean): void {
+    const { header } = this;
     let page = shrunk;
     for (const [level, step] of path.toReversed().entries()) {
       const { page: parent, number, index } = step;
+      const { length } = parent;
       if (page.length === 0) this.drop(step, index, level);
       else {
         if (hasNewFirst && !bytesEqual(this.firstOf(page, level), parent.firstAt(index))) {
-          parent.splice(
-            index,
-            1,
-            encodeChild(parent.countAt(index), parent.numberAt(index), this.firstOf(page, level)),
-          );
-          this.changed.set(number, level + 1);
+          parent.setFirst(index, this.firstOf(page, level));
+          this.markChanged(number, level + 1);
         }
-        if (page.bytes.length < this.pageBytes / 4 && parent.length > 1) this.join(step, level);
+        if (page.bytes.length < this.pageBytes / 3 && length > 1) this.join(step, level);
       }
+      if (parent.length === length && !hasNewFirst) break;
       page = parent;
     }
-    if (this.count === 0) this.height = 0;
-    while (this.height > 0 && this.root.length === 1) {
-      const only = this.child(this.root, 0, --this.height);
-      this.drop({ page: this.root, number: 0, index: 0 }, 0, this.height);
+    if (this.count === 0) header.height = 0;
+    while (header.height > 0 && this.root.length === 1) {
+      const only = this.child(this.root, 0, --header.height);
+      this.drop({ page: this.root, number: 0, index: 0 }, 0, header.height);
       this.root = only;
     }
+    if (header.height === 0 && header.form === 'deque') header.form = 'plain';
   }
 
   /** @param level The level of the two pages. */
@@ -314,17 +434,22 @@ export class CountedBTree {
     const { page: parent } = step;
     const left = Math.max(0, step.index - 1);
     const [page, next] = [this.child(parent, left, level), this.child(parent, left + 1, level)];
-    if (page.bytes.length + next.bytes.length > this.pageBytes) return;
+    const bytes = page.bytes.length + next.bytes.length;
+    const becomesRoot = parent === this.root && parent.length === 2 && level > 0;
+    if (bytes > this.pageBytes || (becomesRoot && !this.fitsRoot(page.length + next.length, 2 * bytes, level))) return;
+    // The separator of a first child is not maintained.
+    if (level > 0) next.setFirst(0, parent.firstAt(left + 1));
     page.append(next);
     parent.addToCount(left, parent.countAt(left + 1));
-    this.changed.set(parent.numberAt(left), level);
+    this.markChanged(parent.numberAt(left), level);
     this.drop(step, left + 1, level);
   }
 
   /** @param level The level of the child being removed. */
   private drop({ page: parent, number }: Step, index: number, level: number): void {
-    this.pages.delete(parent.numberAt(index));
-    this.changed.set(parent.numberAt(index), level).set(number, level + 1);
+    this.pages?.delete(parent.numberAt(index));
+    this.markChanged(parent.numberAt(index), level);
+    this.markChanged(number, level + 1);
     parent.splice(index, 1);
   }
 
@@ -333,13 +458,15 @@ export class CountedBTree {
   }
 }
 
-/** Returns the number of elements, reading only the root. */
-export function countIn(root: Uint8Array | null | undefined): number {
-  return root ? new ByteReader(root).varint() : 0;
+/** @param count The number of elements below the branch. */
+function decodeBranch(bytes: Uint8Array, count: number): Page {
+  const reader = new ByteReader(bytes);
+  const implied = reader.varint();
+  const page = new Page(reader.raw(reader.remaining));
+  page.implied = implied;
+  page.addToCount(implied, count - page.countBefore(page.length));
+  return page;
 }
-
-/** The name of the root page, which `countIn` reads. */
-export const ROOT_NAME = fromLatin1(ROOT);
 
 /** Returns the error for a missing page. Without it, a search for the page's elements would never terminate. */
 function pageMissing(): DcacheError {

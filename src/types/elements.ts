@@ -1,10 +1,12 @@
 /** Converts between the fields of a set, list or sorted set and its elements. */
-import { EMPTY_BYTES } from '../base/bytes.js';
+import { MalformedBytes } from '../base/byte-reader.js';
+import { bytesEqual, EMPTY_BYTES } from '../base/bytes.js';
 import { forEachPaced, mapPaced, type Paced, sortPaced } from '../base/paced.js';
 import { eachFieldIn, type Field } from '../store/hashes/fields.js';
 import { MemoryFields } from './fields.js';
 import { List } from './list.js';
-import { inOrder, memberIn, scoreIn, SortedSet } from './sorted-set.js';
+import { inOrder, membersIn, SortedSet } from './sorted-set.js';
+import { ROOT_NAME, TreeRoot } from './tree-root.js';
 
 /** An element of a set, list or sorted set. Only sorted sets have scores. */
 export interface Element {
@@ -22,9 +24,8 @@ export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly 
   if (of === 'set') return yield* mapPaced(eachFieldIn(fields), ({ name }) => ({ bytes: name }));
   if (of === 'zset') {
     const elements: Element[] = [];
-    yield* forEachPaced(eachFieldIn(fields), ({ name, value }) => {
-      const bytes = memberIn(name);
-      if (bytes !== undefined) elements.push({ bytes, score: scoreIn(value) });
+    yield* forEachPaced(eachFieldIn(fields), (field) => {
+      for (const { member, score } of membersIn(field)) elements.push({ bytes: member, score });
     });
     return elements;
   }
@@ -33,7 +34,7 @@ export function* elementsIn(of: OfElements, fields: Uint8Array): Paced<readonly 
 }
 
 /**
- * Returns the fields of a new collection with these elements. The collection appears empty until the last field is
+ * Returns the fields of a new collection with these elements, in the plain form. The collection appears empty until the last field is
  * written.
  */
 export function* fieldsOfNew(of: OfElements, elements: readonly Element[]): Paced<readonly Field[]> {
@@ -50,4 +51,19 @@ export function* fieldsOfNew(of: OfElements, elements: readonly Element[]): Pace
     set.save();
   }
   return yield* fields.all();
+}
+
+/** Returns the compact form if these are all the fields of a small, plain sorted set, and otherwise the same fields. */
+export function compacted(fields: readonly Field[]): readonly Field[] {
+  let root: TreeRoot;
+  try {
+    root = new TreeRoot(fields.find(({ name }) => bytesEqual(name, ROOT_NAME))?.value);
+  } catch (error) {
+    // The fields may come from a client. The commands that use them report the damage.
+    if (error instanceof MalformedBytes) return fields;
+    throw error;
+  }
+  if (root.form !== 'plain' || root.height > 0 || root.count === 0 || fields.length !== root.count + 1) return fields;
+  root.form = 'compact';
+  return [{ name: ROOT_NAME, value: root.encode(root.page) }];
 }

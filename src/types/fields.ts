@@ -14,6 +14,8 @@ export const fieldsWith = (fields: Fields, prefix: string): Fields => ({
 
 export class MemoryFields implements CollectionFields {
   readonly key: Uint8Array;
+  /** The fields may be sent to a cluster of any version. */
+  readonly allowsCompactTrees = false;
   /** Undefined marks a deleted field. */
   private readonly values = new LargeMap<Uint8Array | undefined>();
 

@@ -1,10 +1,10 @@
 /**
  * This module implements one page of a counted B+ tree. A page is read and changed in its encoded form, because a
- * command concerns one item among a hundred and should not create objects for the others.
+ * command concerns one item among dozens and should not create objects for the others.
  *
  *   page  := (length(varint) item)*
  *   item  := element | child
- *   child := count(4 bytes, little-endian) number(varint) first          `first`: the prefix of its first element
+ *   child := count(4 bytes, little-endian) number(varint) first          `first`: its separator (tree-root.ts)
  */
 import { ByteSlab } from '../base/bytes.js';
 
@@ -17,6 +17,8 @@ export class Page {
    * The index of the child whose stored count is not valid, because it is derived from the others (counted-btree.ts).
    */
   implied = 0;
+  /** Whether the stored leaf still holds elements that have been popped (tree-root.ts). */
+  hasPopped = false;
   private content: Uint8Array;
   /** Whether `content` may be written to. */
   private isOwn = false;
@@ -60,6 +62,15 @@ export class Page {
     return this.startOf(index + 1) - start === element.length && this.compare(start, index, element) === 0;
   }
 
+  /** Returns the index of the element that has these bytes after its first `skippedBytes`, or -1 if there is none. */
+  indexOfSuffix(suffix: Uint8Array, skippedBytes: number): number {
+    for (let index = 0; index < this.length; index++) {
+      const start = this.itemAt(index) + skippedBytes;
+      if (this.startOf(index + 1) - start === suffix.length && this.compare(start, index, suffix) === 0) return index;
+    }
+    return -1;
+  }
+
   /** Returns the number of elements below a child. */
   countAt(index: number): number {
     const { content } = this;
@@ -95,6 +106,10 @@ export class Page {
 
   firstAt(index: number): Uint8Array {
     return this.content.subarray(this.firstStart(index), this.startOf(index + 1));
+  }
+
+  setFirst(index: number, first: Uint8Array): void {
+    this.splice(index, 1, encodeChild(this.countAt(index), this.numberAt(index), first));
   }
 
   /** Returns how many of the sorted elements are lower than `key`. */
@@ -146,7 +161,8 @@ export class Page {
     this.isOwn = true;
   }
 
-  private startOf(index: number): number {
+  /** Returns the offset of an item, which is the size of those before it. */
+  startOf(index: number): number {
     return this.starts[index] ?? this.content.length;
   }
 
@@ -185,6 +201,13 @@ export function encodeChild(count: number, number: number, first: Uint8Array): U
   writeCount(bytes, 0, count);
   bytes.set(first, writeNumber(bytes, COUNT_BYTES, number));
   return bytes;
+}
+
+/** Returns the shortest prefix of `upper` that sorts after `lower`. */
+export function shortestSeparator(lower: Uint8Array, upper: Uint8Array): Uint8Array {
+  let shared = 0;
+  while (shared < lower.length && lower[shared] === upper[shared]) shared++;
+  return upper.subarray(0, shared + 1);
 }
 
 /** Returns the given varints followed by a copy of `rest`. */

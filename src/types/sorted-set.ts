@@ -1,16 +1,20 @@
 /**
  * Stores a sorted set as its members ordered by score, and by their bytes for equal scores, plus one field with the
- * score of each member.
+ * score of each member. A small set is *compact*: it has no such fields, and its one page is searched instead. As in
+ * Redis, a set that has outgrown that form does not return to it, because a scan may be in progress.
  *
  *   element := score(8 bytes) member          in the B-tree (counted-btree.ts)
  *   'm' member := score(8 bytes)              fields
  *
  * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
  */
-import { fromLatin1, toLatin1 } from '../base/bytes.js';
-import { announced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import { bytesEqual, fromLatin1, toLatin1 } from '../base/bytes.js';
+import { announced, finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import type { Field } from '../store/hashes/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
-import { CountedBTree } from './counted-btree.js';
+import { CountedBTree, ONE_PAGE_BYTES } from './counted-btree.js';
+import { Page } from './page.js';
+import { ROOT_NAME, TreeRoot } from './tree-root.js';
 
 export interface ScoredMember {
   readonly member: Uint8Array;
@@ -59,15 +63,40 @@ const scoredIn = (element: Uint8Array): ScoredMember => ({
   score: scoreIn(element),
 });
 
-/** Returns the name of the field that holds a member's score. */
-export const fieldOf = (member: Uint8Array): Uint8Array => fromLatin1(MEMBER + toLatin1(member));
-
-/** Returns a view of the member whose score a field holds, or undefined if the field belongs to the B-tree. */
-export function memberIn(field: Uint8Array): Uint8Array | undefined {
-  return field[0] === MEMBER.charCodeAt(0) ? field.subarray(1) : undefined;
+/**
+ * Returns the scores of members, with undefined for a missing one, without opening the set.
+ * @param read Returns the values of fields. It is called once.
+ */
+export function readScores(
+  members: readonly Uint8Array[],
+  read: (names: readonly Uint8Array[]) => readonly (Uint8Array | null)[],
+): (number | undefined)[] {
+  const values = read([...members.map((member) => fromLatin1(MEMBER + toLatin1(member))), ROOT_NAME]);
+  const page = compactPageIn(values[members.length]);
+  return members.map((member, i) => {
+    const value = values[i];
+    return value ? scoreIn(value) : page && scoreOnPage(page, member);
+  });
 }
 
-const SORTED = { isSorted: true };
+/** Returns views of the members that a field stands for. Each member of a set belongs to exactly one field. */
+export function membersIn({ name, value }: Field): readonly ScoredMember[] {
+  if (name[0] === MEMBER.charCodeAt(0)) return [{ member: name.subarray(1), score: scoreIn(value) }];
+  const page = bytesEqual(name, ROOT_NAME) ? compactPageIn(value) : undefined;
+  return page === undefined ? [] : Array.from({ length: page.length }, (_, i) => scoredIn(page.element(i)));
+}
+
+function compactPageIn(root: Uint8Array | null | undefined): Page | undefined {
+  const { form, page } = new TreeRoot(root);
+  return form === 'compact' ? new Page(page) : undefined;
+}
+
+function scoreOnPage(page: Page, member: Uint8Array): number | undefined {
+  const index = page.indexOfSuffix(member, SCORE_BYTES);
+  return index < 0 ? undefined : scoreIn(page.element(index));
+}
+
+const SORTED = { isSorted: true, rootBytes: ONE_PAGE_BYTES };
 const decode = (fields: CollectionFields): SortedSet => new SortedSet(fields);
 
 /** Compares members by score, then by their bytes. */
@@ -100,6 +129,7 @@ export class SortedSet implements OpenCollection {
 
   /** Returns undefined for a missing member. */
   scoreOf(member: Uint8Array): number | undefined {
+    if (this.tree.isOnePage) return scoreOnPage(this.tree.pageAt(0).page, member);
     const bytes = this.fields.get(MEMBER + toLatin1(member));
     return bytes && scoreIn(bytes);
   }
@@ -134,11 +164,33 @@ export class SortedSet implements OpenCollection {
   }
 
   /** @param old The member's current score. */
-  put({ member, score }: ScoredMember, old: number | undefined): void {
-    if (old !== undefined) this.tree.removeAt(this.rankOf({ member, score: old }));
-    const element = elementOf({ member, score });
-    this.tree.insert(this.tree.rankOf(element), element);
+  put(scored: ScoredMember, old: number | undefined): void {
+    const { tree } = this;
+    this.maybeConvert();
+    if (old !== undefined) tree.removeAt(this.rankOf({ member: scored.member, score: old }));
+    tree.add(elementOf(scored));
+    if (tree.form !== 'compact') this.index(scored);
+    else if (!tree.isOnePage) {
+      tree.convertTo('separated');
+      for (const each of finished(this.slice(0, this.count))) this.index(each);
+    }
+  }
+
+  private index({ member, score }: ScoredMember): void {
     this.fields.set(MEMBER + toLatin1(member), scoreBytes(score));
+  }
+
+  private unindex(member: Uint8Array): void {
+    if (this.tree.form !== 'compact') this.fields.delete(MEMBER + toLatin1(member));
+  }
+
+  /** Gives a new set, or one of an earlier cluster version, its current form. */
+  private maybeConvert(): void {
+    const { tree } = this;
+    if (tree.form !== 'plain' || !this.fields.allowsCompactTrees) return;
+    if (!tree.isOnePage) return tree.convertTo('separated');
+    if (this.count > 0) for (const member of finished(this.members(0, this.count))) this.unindex(member);
+    tree.convertTo('compact');
   }
 
   /**
@@ -147,21 +199,20 @@ export class SortedSet implements OpenCollection {
    */
   *fill(members: readonly ScoredMember[]): Paced<void> {
     for (const scored of members) {
-      this.tree.insert(this.count, elementOf(scored));
-      this.fields.set(MEMBER + toLatin1(scored.member), scoreBytes(scored.score));
+      this.put(scored, undefined);
       if (this.count % ITEMS_A_PIECE === 0) yield;
     }
   }
 
   removeOne(scored: ScoredMember): void {
     this.tree.removeAt(this.rankOf(scored));
-    this.fields.delete(MEMBER + toLatin1(scored.member));
+    this.unindex(scored.member);
   }
 
   /** Removes and returns the members from rank `from` up to but excluding `to`. */
   *remove(from: number, to: number): Paced<ScoredMember[]> {
     const removed = (yield* this.tree.remove(from, to)).map(scoredIn);
-    yield* forEachPaced(removed, ({ member }) => this.fields.delete(MEMBER + toLatin1(member)));
+    yield* forEachPaced(removed, ({ member }) => this.unindex(member));
     return removed;
   }
 

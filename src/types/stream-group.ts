@@ -103,9 +103,8 @@ export class Group {
     consumer.pending++;
     const delivery = new ByteWriter(16).varint(consumer.number).varint(deliveredMs).varint(deliveries).finish();
     if (writesIndex) {
-      const key = indexKey(consumer, id);
       pending.insert(place, concatBytes([idBytes(id), delivery]));
-      index.insert(index.rankOf(key), key);
+      index.add(indexKey(consumer, id));
     } else {
       pending.insert(place, idBytes(id));
       fields.set(this.deliveryName(idBytes(id)), delivery);

@@ -12,8 +12,9 @@ import { ByteReader } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, toLatin1 } from '../base/bytes.js';
 import { announce, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import { STATE_FIELD } from '../store/hashes/bucket-tables.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
-import { CountedBTree } from './counted-btree.js';
+import { CountedBTree, ONE_PAGE_BYTES, SEQUENCE_PAGE_BYTES } from './counted-btree.js';
 import { Group } from './stream-group.js';
 import { idBytes, idIn, MAX_ID } from './stream-id.js';
 
@@ -23,8 +24,7 @@ export interface Entry {
   readonly content: readonly Uint8Array[];
 }
 
-const STATE = 's';
-export const STATE_NAME = Buffer.from(STATE);
+export const STATE_NAME = Buffer.from(STATE_FIELD);
 const GROUPS = 'g';
 const ID_BYTES = 16;
 const STAMP_BYTES = 8;
@@ -52,7 +52,7 @@ export interface StreamWriter {
   readonly random: () => number;
 }
 
-const BY_ID = { isSorted: true, keyBytes: ID_BYTES };
+const BY_ID = { isSorted: true, keyBytes: ID_BYTES, pageBytes: SEQUENCE_PAGE_BYTES, rootBytes: ONE_PAGE_BYTES };
 const decode = (fields: CollectionFields): Stream => new Stream(fields);
 
 export class Stream implements OpenCollection {
@@ -74,7 +74,7 @@ export class Stream implements OpenCollection {
     this.fields = fields;
     this.writer = writer;
     this.tree = new CountedBTree(fields, BY_ID);
-    const state = fields.get(STATE);
+    const state = fields.get(STATE_FIELD);
     if (state === undefined) return;
     this.isThere = true;
     const reader = new ByteReader(state);
@@ -219,13 +219,13 @@ export class Stream implements OpenCollection {
   save(): void {
     const { lastId, deletedId, added } = this;
     const state = new ByteWriter(SLAB.take(4 * ID_BYTES)).raw(idBytes(lastId)).raw(idBytes(deletedId)).varint(added);
-    const old = this.fields.get(STATE) ?? EMPTY_BYTES;
+    const old = this.fields.get(STATE_FIELD) ?? EMPTY_BYTES;
     const hasSameCounters = bytesEqual(old.subarray(0, state.length), state.written());
     const stampBytes = this.indexesGroups ? STAMP_BYTES : 0;
     const hasStamp = old.length > state.length;
-    if (!hasSameCounters || (hasStamp ? !this.tree.isSaved : stampBytes > 0)) {
+    if (!hasSameCounters || (hasStamp ? this.tree.isRootChanged : stampBytes > 0)) {
       for (let i = 0; i < stampBytes; i++) state.uint8(Math.floor((this.writer?.random() ?? 0) * 256));
-      this.fields.set(STATE, state.written());
+      this.fields.set(STATE_FIELD, state.written());
     }
     this.isThere = true;
     this.tree.save();

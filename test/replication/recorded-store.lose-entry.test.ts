@@ -105,7 +105,7 @@ test('a large value that has lost a fragment is a miss, and can be written again
   segments.set(key, new Uint8Array(6 * largestBytes), 500, 1_000);
   const fragments: number[] = [];
   expect(segments.lookUp(key, 1_000)).toBe('hit');
-  segments.values.eachFragment(primary.found, (location) => fragments.push(segmentOf(location)));
+  segments.values.eachFragment(primary.found, (_, location = 0) => fragments.push(segmentOf(location)));
   const [first = 0] = fragments;
   primary.dropBytes(first);
   segments.lose([first]);

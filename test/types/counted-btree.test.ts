@@ -102,7 +102,7 @@ test('with a hundred thousand elements a change reads and writes a few pages, an
   });
   expect(at).toEqual(['new', 'element 50000']);
   expect(fields.reads).toBeLessThanOrEqual(4);
-  expect(fields.writtenBytes).toBeLessThan(5_000);
+  expect(fields.writtenBytes).toBeLessThan(1_500);
   fields.writes = 0;
   for (let i = 0; i < 500; i++) {
     run(fields, options, (ordered) => ordered.insert(0, Buffer.from(`element ${i}`)));
@@ -110,8 +110,10 @@ test('with a hundred thousand elements a change reads and writes a few pages, an
   }
   expect(fields.writes / 1_000).toBeLessThan(2.1);
   fields.reads = 0;
+  const pages = fields.fields.size;
   expect(run(fields, options, (ordered) => finished(ordered.discard(10, 90_010)))).toBe(90_000);
-  expect(fields.reads).toBeLessThan(30);
+  // Only the branches are read, of which there is one for about 45 leaves.
+  expect(fields.reads).toBeLessThan(pages / 40);
 });
 
 test('sorted elements are found in a high order that loses stretches anywhere, and at its beginning', () => {

@@ -1,7 +1,17 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { finished } from '../../src/base/paced.js';
-import { inOrder, scoreBytes, type ScoredMember, scoreIn, SortedSet } from '../../src/types/sorted-set.js';
+import { Prng } from '../../src/base/prng.js';
+import {
+  inOrder,
+  membersIn,
+  readScores,
+  scoreBytes,
+  type ScoredMember,
+  scoreIn,
+  SortedSet,
+} from '../../src/types/sorted-set.js';
 import { runs } from '../support/effort.js';
 import { PlainFields } from './plain-fields.js';
 
@@ -86,4 +96,37 @@ test('of a hundred thousand members a change touches a few fields', () => {
     expect(fields.reads).toBeLessThanOrEqual(8);
     expect(fields.writtenBytes).toBeLessThan(8_000);
   }
+});
+
+test.each([
+  ['from the start', 0],
+  ['while it is small', 10],
+  ['when it is large', 900],
+])('a set that takes the current form %s keeps its order, ranks and scores', (_, upgradedAt) => {
+  const [fields, prng] = [new PlainFields(), new Prng(1 + upgradedAt)];
+  const model: ScoredMember[] = [];
+  for (let step = 0; step < 3_000; step++) {
+    fields.allowsCompactTrees = step >= upgradedAt;
+    // Equal scores and a long common prefix make long separators, and so a high tree.
+    const scored = { member: fromLatin1(`${step}`.padStart(40)), score: prng.below(30) };
+    runOn(fields, (set) => {
+      if (step > 1_000 && prng.chance(1, 12)) {
+        const [from, count] = [prng.pick([0, prng.below(model.length + 1)]), prng.below(36)];
+        expect(finished(set.remove(from, from + count))).toEqual(model.splice(from, count));
+      }
+      set.put(scored, undefined);
+    });
+    const rank = model.findLastIndex((other) => inOrder(other, scored) < 0) + 1;
+    model.splice(rank, 0, scored);
+    const probe = prng.below(model.length);
+    expect(new SortedSet(fields).rankOf(model[probe] ?? scored)).toBe(probe);
+    if (step > 40 && step % 500 !== 0) continue;
+    const all = [...fields.fields].flatMap(([name, value]) => membersIn({ name: fromLatin1(name), value }));
+    expect(all.sort(inOrder)).toEqual(model);
+    const read = (names: readonly Uint8Array[]) => names.map((name) => fields.get(toLatin1(name)) ?? null);
+    expect(readScores([scored.member, fromLatin1('missing')], read)).toEqual([scored.score, undefined]);
+    if (step === 12) expect(fields.fields.size).toBe(upgradedAt > step ? 14 : 1);
+  }
+  expect(runOn(fields, (set) => finished(set.remove(0, set.count)))).toEqual(model);
+  expect(fields.fields.size).toBe(0);
 });

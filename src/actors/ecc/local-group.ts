@@ -263,7 +263,7 @@ export class LocalGroup implements GroupPort {
       logger,
       clock,
       deletesKeysAtomically: () => featuresOf(this.deps.clusterVersion()).atomicFlush,
-      knowsCollections: () => featuresOf(this.deps.clusterVersion()).collections,
+      features: () => featuresOf(this.deps.clusterVersion()),
       repacking: this.deps.newRepacking(),
       pack: this.deps.pack,
       packValue: (key, value) => this.deps.packValue(key, value),

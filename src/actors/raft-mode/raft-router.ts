@@ -500,6 +500,7 @@ export class Router extends RequestRouter<RouterDeps> {
       policy,
       ...(features.largeValueRetention && policy === 'lru' && { keepsLarge: true }),
       ...(features.collections && { knowsCollections: true }),
+      ...(features.smallRecords && { hasSmallRecords: true }),
     };
   }
 

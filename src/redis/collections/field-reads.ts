@@ -5,7 +5,7 @@ import { type Field, fieldsIn as decodeFields } from '../../store/hashes/fields.
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import type { FieldQuery } from '../../store/requests.js';
-import { countIn, ROOT_NAME } from '../../types/counted-btree.js';
+import { ROOT_NAME, TreeRoot } from '../../types/tree-root.js';
 import { arg, wrongType } from '../exec/command.js';
 import type { Handler } from '../exec/handler.js';
 import { type FieldPart, repliedFields } from '../resp/large-replies.js';
@@ -42,5 +42,5 @@ export function counting(of: 'hash' | 'set'): Handler {
 
 /** Builds LLEN, ZCARD or XLEN, which read only the root of the B-tree. */
 export function countingElements(of: Collection): Handler {
-  return ({ keyspace }, args) => countIn(fieldValues(keyspace, arg(args, 0), [ROOT_NAME], of)[0]);
+  return ({ keyspace }, args) => new TreeRoot(fieldValues(keyspace, arg(args, 0), [ROOT_NAME], of)[0]).length;
 }

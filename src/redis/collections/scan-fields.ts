@@ -11,8 +11,8 @@ import type { Reply } from '../resp/replies.js';
 
 const DEFAULT_COUNT = 10;
 
-/** Returns the reply items for a field, name first, or none for an internal field. */
-type ItemsOf = (field: Field) => readonly Uint8Array[];
+/** Returns the reply items of each element that a field holds, name first. */
+type ItemsOf = (field: Field) => readonly (readonly [Uint8Array, ...Uint8Array[]])[];
 
 export function scanning(of: Collection, itemsOf: ItemsOf): Handler {
   return ({ keyspace }, args) => scan(keyspace, args, of, itemsOf);
@@ -39,10 +39,9 @@ function scan(keyspace: Keyspace, args: readonly Buffer[], of: Collection, items
   const from = Math.min(Number(cursor), 2 ** 32);
   const hash = { type: 'page', from, limit: Math.min(count, LIMITS.maxScanPage), of } as const;
   const { next, fields } = pageIn(keyspace.ask({ type: 'get', key: arg(args, 0), hash }).value);
-  const found = fields.flatMap((field) => {
-    const items = omitsValues ? [field.name] : itemsOf(field);
-    const [name] = items;
-    return name !== undefined && (pattern === undefined || matchesGlob(pattern, name)) ? items : [];
-  });
+  const found = fields
+    .flatMap(itemsOf)
+    .filter(([name]) => pattern === undefined || matchesGlob(pattern, name))
+    .flatMap((items) => (omitsValues ? [items[0]] : items));
   return [String(next), found];
 }

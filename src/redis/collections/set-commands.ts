@@ -227,7 +227,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key cursor [MATCH pattern] [COUNT count]',
     summary: 'Iterates over the members; a member that exists throughout the scan is returned once',
     isDirect: true,
-    handler: scanning('set', ({ name }) => [name]),
+    handler: scanning('set', ({ name }) => [[name]]),
   },
   {
     name: 'srandmember',

@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.js';
 import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import type { Keyspace } from '../../store/keyspace.js';
-import { fieldOf, memberIn, type ScoredMember, scoreIn, SortedSet } from '../../types/sorted-set.js';
+import { membersIn, readScores, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
 import {
   arg,
   type Command,
@@ -44,9 +44,7 @@ export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
 });
 
 const scoresOf = (keyspace: Keyspace, args: readonly Buffer[]): Reply[] =>
-  fieldValues(keyspace, arg(args, 0), args.slice(1).map(fieldOf), 'zset').map((bytes) =>
-    scoreReply(bytes === null ? undefined : scoreIn(bytes)),
-  );
+  readScores(args.slice(1), (names) => fieldValues(keyspace, arg(args, 0), names, 'zset')).map(scoreReply);
 
 const ADD_OPTIONS: ReadonlySet<string> = new Set(['nx', 'xx', 'gt', 'lt', 'ch', 'incr']);
 const INCREMENT: ReadonlySet<string> = new Set(['incr']);
@@ -295,10 +293,9 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key cursor [MATCH pattern] [COUNT count]',
     summary: 'Iterates over the members and scores; a member that exists throughout the scan is returned once',
     isDirect: true,
-    handler: scanning('zset', ({ name, value }) => {
-      const member = memberIn(name);
-      return member === undefined ? [] : [member, Buffer.from(doubleText(scoreIn(value)))];
-    }),
+    handler: scanning('zset', (field) =>
+      membersIn(field).map(({ member, score }) => [member, Buffer.from(doubleText(score))]),
+    ),
   },
   {
     name: 'zadd',

@@ -5,6 +5,7 @@ import { finished, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../store/collection.js';
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, FOREVER, type Lifetime, type PinnedValue, type SeenKey } from '../../store/requests.js';
+import { compacted } from '../../types/elements.js';
 import { putCollection } from '../collections/put-collection.js';
 import {
   decodeInPieces,
@@ -98,7 +99,8 @@ function* valueIn(payload: Buffer, indexesGroups: boolean): Generator<undefined,
   }
 }
 
-function* restore({ keyspace, indexesGroups, notify }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  const { keyspace, indexesGroups, allowsCompactTrees, notify } = context;
   const { key, lifetime, replaces } = targetOf(args);
   if (!replaces && keyspace.ask({ type: 'inspect', key }).found) keyExists();
   const dumped = yield* valueIn(arg(args, 2), indexesGroups);
@@ -106,7 +108,8 @@ function* restore({ keyspace, indexesGroups, notify }: CommandContext, args: rea
   if (dumped.of === undefined)
     keyspace.ask({ type: 'set', key, value: dumped.value, lifetime, condition: ALWAYS, returnOld: false });
   else {
-    keyspace.ask({ type: 'change-hash', key, change: { type: 'set', fields: dumped.fields, of: dumped.of } });
+    const fields = dumped.of === 'zset' && allowsCompactTrees ? compacted(dumped.fields) : dumped.fields;
+    keyspace.ask({ type: 'change-hash', key, change: { type: 'set', fields, of: dumped.of } });
     if (lifetime.type !== 'forever') keyspace.ask({ type: 'expire', key, lifetime });
   }
   // An expiry time in the past only deletes what was there.

@@ -231,7 +231,7 @@ const ROWS: readonly CommandRow[] = [
     usage: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
     summary: 'Iterates over the fields; a field that exists throughout the scan is returned once',
     isDirect: true,
-    handler: scanning('hash', ({ name, value }) => [name, value]),
+    handler: scanning('hash', ({ name, value }) => [[name, value]]),
   },
   {
     name: 'hincrby',

@@ -106,6 +106,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.events = deps.events;
   }
 
+  get allowsCompactTrees(): boolean {
+    return this.overlay.allowsCompactTrees;
+  }
+
   readonly notify = (of: EventClass, name: string, key: Uint8Array): void => {
     this.events?.push({ of, name, key });
   };

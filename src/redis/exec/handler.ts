@@ -11,6 +11,8 @@ import type { DeliveryQuota } from './delivery-quota.js';
 
 export interface CommandContext extends StreamWriter {
   readonly keyspace: Keyspace;
+  /** See `CollectionFields`. */
+  readonly allowsCompactTrees: boolean;
   /** The wall-clock time in ms since 1970. It stands still during a script or transaction. */
   readonly nowMs: number;
   readonly quota: Pick<DeliveryQuota, 'grant'>;
@@ -43,6 +45,7 @@ export function remoteContext(keyspace: Keyspace): CommandContext {
     },
     quota: { grant: (wanted) => wanted },
     indexesGroups: false,
+    allowsCompactTrees: false,
     random: Math.random,
     notify: () => undefined,
   };

@@ -6,6 +6,7 @@
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Features } from '../../compat/features.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../../store/keyspace.js';
@@ -78,7 +79,7 @@ export function loneCommandIn(
 
 export interface LoneSetting {
   readonly nowMs: number;
-  readonly indexesGroups: boolean;
+  readonly features: Features;
   readonly wantsEvents: boolean;
 }
 
@@ -133,6 +134,7 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   readonly key: Uint8Array;
   readonly nowMs: number;
   readonly indexesGroups: boolean;
+  readonly allowsCompactTrees: boolean;
   readonly notify: CommandContext['notify'];
   readonly events: KeyEvent[] | undefined;
   /** The saved changes. */
@@ -146,11 +148,12 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   private readonly values: (Uint8Array | undefined)[] = [];
   private bytes = 0;
 
-  constructor(key: Uint8Array, read: ReadKey, { nowMs, indexesGroups, wantsEvents }: LoneSetting) {
+  constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents }: LoneSetting) {
     this.key = key;
     this.read = read;
     this.nowMs = Math.floor(nowMs);
-    this.indexesGroups = indexesGroups;
+    this.indexesGroups = features.consumerIndexes;
+    this.allowsCompactTrees = features.compactTrees;
     const events: KeyEvent[] | undefined = wantsEvents ? [] : undefined;
     this.events = events;
     this.notify =

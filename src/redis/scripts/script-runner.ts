@@ -31,7 +31,7 @@ import {
   type ScriptEngine,
 } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
-import { PAGE_BYTES } from '../../types/counted-btree.js';
+import { ONE_PAGE_BYTES } from '../../types/counted-btree.js';
 import { type Command, CommandError, usesScatterGather, isTimeSliced } from '../exec/command.js';
 import { type ListRun, runCommands, runCommandsTimeSliced } from '../exec/command-list.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
@@ -131,6 +131,7 @@ export class ScriptRunner implements ScriptEngine {
     this.nowMs = nowMs;
     this.isHere = isHere;
     this.overlay.begin(read, nowMs, knowsCollections);
+    this.overlay.allowsCompactTrees = this.features.compactTrees;
   }
 
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
@@ -313,7 +314,7 @@ export class ScriptRunner implements ScriptEngine {
     if (call === undefined) return undefined;
     const setting = {
       nowMs,
-      indexesGroups: this.features.consumerIndexes,
+      features: this.features,
       wantsEvents: this.watch?.wantsEvents === true,
     };
     const result = executeLone(call, key, read, setting);
@@ -446,7 +447,7 @@ export class ScriptRunner implements ScriptEngine {
       onBytes: (bytes, fields) => {
         interpreter.machine.step(bytes / BYTES_A_STEP + fields * FIELD_STEPS);
         // One large element cannot be divided.
-        bytesOfCommand += Math.min(bytes, fields * PAGE_BYTES);
+        bytesOfCommand += Math.min(bytes, fields * ONE_PAGE_BYTES);
         if (bytesOfCommand > MOST_BYTES_AT_ONCE && scope !== undefined && !this.isLong) this.maybeGiveUp(name);
       },
       admitsLargeString: (bytes) => scope !== undefined && this.admitsLargeString(bytes),

@@ -2,12 +2,16 @@
 import { fromLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { largeBytesFor, stepsFor } from '../hashes/bucket-sizes.js';
 import { fieldBytes } from '../hashes/fields.js';
 import { decodeChange, encodeChange } from '../hashes/hash-codec.js';
 import type { HashDraft } from '../hashes/hash-draft.js';
+import { type PreparedEdit, prepareEdit } from '../hashes/hash-edits.js';
+import type { StoredHash } from '../hashes/stored-hash.js';
+import type { SegmentStore } from '../segments/segment-store.js';
 import { encodeInteger, isInt64, parseDecimal } from '../number-values.js';
 import { checkKey, type HashChange, invalid, type Rejection, requestBytes } from '../requests.js';
-import type { KeyWriteCommand } from './command.js';
+import type { KeyWriteCommand, RequestOf } from './command.js';
 import { added, incremented } from './increment.js';
 
 const KIND = 19;
@@ -94,6 +98,18 @@ export function namesOf(change: HashChange): readonly Uint8Array[] {
 interface Changed {
   readonly count: number;
   readonly value: Uint8Array | null;
+}
+
+export type PreparedChange = PreparedEdit<Changed | Rejection>;
+
+/** Computes a change without writing it, like `prepareEdit`. */
+export function prepareChange(
+  store: SegmentStore,
+  { key, change }: RequestOf<'change-hash'>,
+  before: StoredHash | undefined,
+): PreparedChange | undefined {
+  const steps = stepsFor(changedBytes(change), largeBytesFor(store.partition.table.layout, key));
+  return prepareEdit(store, key, before, steps, (draft) => applyChange(draft, change), change.of);
 }
 
 /** The operations that a change needs from a collection. */

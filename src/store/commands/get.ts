@@ -6,8 +6,8 @@ import { LIMITS } from '../../base/limits.js';
 import { SCAN_END } from '../hashes/buckets.js';
 import { bucketsFor, encodeAny, encodePage, encodeValues } from '../hashes/hash-answers.js';
 import { decodeFieldQuery, encodeFieldQuery } from '../hashes/hash-codec.js';
-import { HashDraft } from '../hashes/hash-draft.js';
-import type { StoredHash } from '../hashes/hash-store.js';
+import { BucketMissing } from '../hashes/hash-draft.js';
+import type { StoredHash } from '../hashes/stored-hash.js';
 import {
   type ByteRange,
   checkKey,
@@ -139,14 +139,14 @@ function answerAbout(stored: StoredHash, question: Exclude<FieldQuery, { type: '
     return { type: 'get', value: new Uint8Array(stored.read(bucket) ?? []), version };
   }
   if (question.type === 'page') {
-    return { type: 'get', value: encodePage(stored, question.from, question.limit), version };
+    return { type: 'get', value: encodePage(stored, question.from, question.limit, question.of === 'zset'), version };
   }
-  const draft = new HashDraft(stored, 0, 0);
   let bytes = 0;
   const values = question.names.map((name) => {
-    const value = bytes > LIMITS.maxValueBytes ? undefined : draft.get(name);
+    const value = bytes > LIMITS.maxValueBytes ? null : stored.field(name);
+    if (value === undefined) throw new BucketMissing();
     bytes += value?.length ?? 0;
-    return value;
+    return value ?? undefined;
   });
   if (bytes <= LIMITS.maxValueBytes) return { type: 'get', value: encodeValues(values), version };
   return rejected('VALUE_TOO_LARGE', `the fields exceed ${LIMITS.maxValueBytes} bytes: request fewer at a time`);

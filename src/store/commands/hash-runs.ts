@@ -4,9 +4,11 @@
  * goes into one log entry.
  */
 import { bytesEqual, toLatin1 } from '../../base/bytes.js';
-import { BucketMissing, type HashDraft, stepsFor } from '../hashes/hash-draft.js';
+import type { Collection } from '../collection.js';
+import { largeBytesFor, stepsFor } from '../hashes/bucket-sizes.js';
+import { BucketMissing, type HashDraft } from '../hashes/hash-draft.js';
 import { decodeHashHead } from '../hashes/hash-head.js';
-import { bucketBytesFor, type HashCost, NO_COST } from '../hashes/hash-store.js';
+import { type HashCost, inlineBytesFor, NO_COST } from '../hashes/hash-store.js';
 import type { HashChange, KeyReply, KeyRequest } from '../requests.js';
 import { RECORD_BUCKET, RECORD_HASH_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
@@ -14,9 +16,10 @@ import { applyChange, changedBytes } from './change-hash.js';
 import type { StoreKeys } from './command.js';
 
 type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
+type Run = readonly [ChangeHash, ...ChangeHash[]];
 
 /** Yields the requests in order, grouping consecutive changes to one hash. */
-function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | readonly [ChangeHash, ...ChangeHash[]]> {
+function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | Run> {
   let run: [ChangeHash, ...ChangeHash[]] | undefined;
   for (const request of requests) {
     const isChange = request.type === 'change-hash' && request.change.type !== 'rename';
@@ -35,25 +38,26 @@ function isOfSame(one: ChangeHash, other: ChangeHash): boolean {
   return (one.change.of ?? 'hash') === (other.change.of ?? 'hash') && bytesEqual(one.key, other.key);
 }
 
-const isRun = (
-  part: KeyRequest | readonly [ChangeHash, ...ChangeHash[]],
-): part is readonly [ChangeHash, ...ChangeHash[]] => Array.isArray(part);
+const isRun = (part: KeyRequest | Run): part is Run => Array.isArray(part);
 
 /** Executes requests whose cost is known to be within the limits. */
 export function executeAll(keys: StoreKeys, requests: readonly KeyRequest[]): readonly KeyReply[] {
   const replies: KeyReply[] = [];
-  for (const part of runsOf(requests)) {
-    if (!isRun(part)) replies.push(keys.part(part));
-    else if (part.length === 1) replies.push(keys.part(part[0]));
-    else replies.push(...changeTogether(keys, part));
-  }
+  const parts = [...runsOf(requests)];
+  keys.segments.hashes.asOneRequest(parts.filter(isRun).length, () => {
+    for (const part of parts) {
+      if (!isRun(part)) replies.push(keys.part(part));
+      else if (part.length === 1) replies.push(keys.part(part[0]));
+      else replies.push(...changeTogether(keys, part));
+    }
+  });
   return replies;
 }
 
 /** Signals that the hash is deleted between two changes, and its TTL with it. */
 class EndsBetween extends Error {}
 
-function changeTogether(keys: StoreKeys, run: readonly [ChangeHash, ...ChangeHash[]]): readonly KeyReply[] {
+function changeTogether(keys: StoreKeys, run: Run): readonly KeyReply[] {
   try {
     return writeOnce(keys, run);
   } catch (error) {
@@ -62,7 +66,7 @@ function changeTogether(keys: StoreKeys, run: readonly [ChangeHash, ...ChangeHas
   }
 }
 
-function writeOnce(keys: StoreKeys, run: readonly [ChangeHash, ...ChangeHash[]]): readonly KeyReply[] {
+function writeOnce(keys: StoreKeys, run: Run): readonly KeyReply[] {
   const changes = run.map(({ change }) => change);
   const reply = keys.attempt(() => {
     const { result, version } = keys.editHash(
@@ -91,9 +95,15 @@ export function costOfRuns(
   requests: readonly KeyRequest[],
 ): HashCost & { readonly growth: number } {
   if (!requests.some(({ type }) => type === 'change-hash')) return { ...NO_COST, growth: 0 };
-  const drafts = new Map<string, HashDraft>();
+  const parts = [...runsOf(requests)];
+  return store.hashes.asOneRequest(parts.filter(isRun).length, () => costOfParts(store, parts));
+}
+
+function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]): ReturnType<typeof costOfRuns> {
+  // Null marks a key that has been deleted or overwritten.
+  const drafts = new Map<string, HashDraft | null>();
   let [bytes, records, growth] = [0, 0, 0];
-  for (const part of runsOf(requests)) {
+  for (const part of parts) {
     if (!isRun(part)) {
       if (part.type === 'change-hash' && part.change.type === 'rename') {
         // A first record, as large as the changes before may have made it, and a signpost.
@@ -101,22 +111,27 @@ export function costOfRuns(
         bytes += 2 * recordBytes(RECORD_BUCKET, keyBytes, store.partition.table.layout.fragmentAboveBytes, true);
         records += 2;
       }
-      // What comes next begins anew.
-      if (part.type === 'delete' || part.type === 'set') drafts.set(toLatin1(part.key), draftOf(store, part.key, true));
+      if (part.type === 'delete' || part.type === 'set') drafts.set(toLatin1(part.key), null);
       continue;
     }
-    const [{ key }] = part;
+    const [
+      {
+        key,
+        change: { of },
+      },
+    ] = part;
     const changes = part.map(({ change }) => change);
     const name = toLatin1(key);
-    let draft = drafts.get(name) ?? draftOf(store, key, false);
-    const steps = stepsFor(changes.flatMap(changedBytes), bucketBytesFor(store.partition.table.layout, key));
+    let draft = drafts.get(name) ?? draftOf(store, key, of, drafts.has(name));
+    const steps = stepsFor(changes.flatMap(changedBytes), largeBytesFor(store.partition.table.layout, key));
     const before = draft.valueBytes;
-    if (!tryOut(draft, steps, changes)) tryOut((draft = draftOf(store, key, true)), steps, changes);
+    if (!tryOut(draft, steps, changes)) tryOut((draft = draftOf(store, key, of, true)), steps, changes);
     drafts.set(name, draft);
     const written = draft.touchedBuckets;
     const empty = recordBytes(RECORD_BUCKET, Math.max(key.length, homeOf(store, key).length), 0, true);
     // And the first record.
     bytes += draft.touchedBytes + (written + 2) * empty;
+    if (draft.hasUntouchedRoot) bytes += inlineBytesFor(store.partition.table.layout);
     records += written + 1;
     growth += Math.max(0, draft.valueBytes - before) + (before === 0 && draft.fieldCount > 0 ? empty : 0);
   }
@@ -134,9 +149,9 @@ function homeOf(store: SegmentStore, key: Uint8Array): Uint8Array {
  * Returns a draft for a dry run of changes on the hash at `key`, or on an empty hash.
  * @param isNew Whether to start empty regardless of what is stored.
  */
-function draftOf(store: SegmentStore, key: Uint8Array, isNew: boolean): HashDraft {
+function draftOf(store: SegmentStore, key: Uint8Array, of: Collection | undefined, isNew: boolean): HashDraft {
   const isThere = !isNew && store.lookUp(key, store.clockMs) === 'hit' && store.entry.isHash;
-  return store.hashes.draft(key, isThere ? store.hashes.found(key) : undefined, 0);
+  return store.hashes.draft(key, isThere ? store.hashes.found(key) : undefined, 0, of);
 }
 
 /**

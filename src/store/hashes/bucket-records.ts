@@ -8,18 +8,18 @@
  * - A renamed collection keeps its home, so that no bucket is rewritten. An extra record, the *signpost*, then leads
  *   from the buckets to the key.
  */
+import { assert } from '../../base/assert.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { isHead, RECORD_BUCKET, RECORD_HEAD, type RecordView } from '../segments/record.js';
+import { bucketAt, bucketCount, type BucketTables, hasBucket, ROOT_BUCKET } from './bucket-tables.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 
-/** The maximum number of buckets, which is the number of kilobytes that a store can hold. */
-export const MAX_BUCKETS = 2 ** 24;
 export const MAX_PIECES = 126;
 /**
  * The step between the record numbers of the pieces that a head lists. All other numbers that might collide with these
- * are negative.
+ * have one of the two highest bits set.
  */
 export const LISTED_STEP = 2 ** 16;
 /** The number of the record whose value is the collection's current key. */
@@ -27,6 +27,7 @@ export const SIGNPOST = -1;
 
 /** @param piece 1..MAX_PIECES, or 0 for the bucket's own record. */
 export function numberOf(bucket: number, piece = 0): number {
+  if (bucket >= ROOT_BUCKET) return (1 << 30) | (piece << 23) | (bucket - ROOT_BUCKET);
   return piece === 0 && bucket < LISTED_STEP ? bucket : (1 << 31) | (piece << 24) | bucket;
 }
 
@@ -42,6 +43,9 @@ export function encodePieceCount(pieces: number): Uint8Array {
 export function pieceCountIn({ bytes, keyEnd, valueEnd }: RecordView): number {
   return valueEnd - keyEnd === 3 && bytes[keyEnd] === 0x80 && bytes[keyEnd + 1] === 0 ? (bytes[keyEnd + 2] ?? 0) : 0;
 }
+
+/** @param location The record that holds the bytes, or undefined for the head. */
+export type VisitContent = (bytes: Uint8Array, location: Location | undefined) => void;
 
 /**
  * The fragments of one large value, or the records of one collection. Any lookup of them overwrites `partition.found`.
@@ -72,9 +76,14 @@ export class NumberedRecords {
     return this.partition.hash.fragmentTag(this.homeTag, this.run, number);
   }
 
-  /** Visits the records whose concatenated values form the whole content. */
-  eachWithContent(visit: (location: Location) => void): void {
-    for (let number = 0; number < this.count; number++) visit(this.find(number));
+  /** Visits the borrowed parts whose concatenation is the whole content. All records must be local. */
+  eachWithContent(visit: VisitContent): void {
+    for (let number = 0; number < this.count; number++) this.visitFound(this.find(number), visit);
+  }
+
+  protected visitFound(location: Location, visit: VisitContent): void {
+    assert(location !== 0, 'every fragment of a value is in the index');
+    visit(this.partition.found.value(), location);
   }
 
   all(): readonly number[] {
@@ -82,20 +91,33 @@ export class NumberedRecords {
   }
 }
 
+type BucketsOfHead = BucketTables & Pick<HashHead, 'home' | 'run' | 'pieces' | 'root'>;
+
 export class BucketRecords extends NumberedRecords {
   private readonly listed: ReadonlyMap<number, number>;
-  private readonly hasSignpost: boolean;
+  private readonly head: BucketsOfHead;
 
-  constructor(partition: PartitionStore, key: Uint8Array, head: Pick<HashHead, 'home' | 'run' | 'buckets' | 'pieces'>) {
-    super(partition, head.home ?? key, head.run, head.buckets);
+  constructor(partition: PartitionStore, key: Uint8Array, head: BucketsOfHead) {
+    super(partition, head.home ?? key, head.run, bucketCount(head));
     this.listed = head.pieces;
-    this.hasSignpost = head.home !== undefined;
+    this.head = head;
+  }
+
+  /** Returns whether the bucket exists and has records of its own. */
+  has(bucket: number): boolean {
+    return hasBucket(this.head, bucket) && (bucket !== ROOT_BUCKET || this.head.root === undefined);
+  }
+
+  /** Works like `ofBucket`, for an index below `count`. */
+  ofIndex(index: number): readonly number[] {
+    return this.ofBucket(bucketAt(this.head, index));
   }
 
   /**
    * Returns the record numbers of a bucket, its own first. Its pieces are unknown while its own record is not local.
    */
   ofBucket(bucket: number): readonly number[] {
+    if (!this.has(bucket)) return [];
     const listed = this.listed.get(bucket);
     if (listed !== undefined) return Array.from({ length: listed }, (_, i) => bucket + i * LISTED_STEP);
     const own = numberOf(bucket);
@@ -108,6 +130,7 @@ export class BucketRecords extends NumberedRecords {
    * `partition` as the lookup left it.
    */
   eachOf(bucket: number, visit: (location: Location, number: number, hasFields: boolean) => void): void {
+    if (!this.has(bucket)) return;
     if (this.listed.has(bucket)) {
       for (const number of this.ofBucket(bucket)) visit(this.find(number), number, true);
       return;
@@ -121,16 +144,18 @@ export class BucketRecords extends NumberedRecords {
     }
   }
 
-  override eachWithContent(visit: (location: Location) => void): void {
+  override eachWithContent(visit: VisitContent): void {
+    const { head } = this;
     const visitFields = (location: Location, _: number, hasFields: boolean): void => {
-      if (hasFields) visit(location);
+      if (hasFields) this.visitFound(location, visit);
     };
-    for (let bucket = 0; bucket < this.count; bucket++) this.eachOf(bucket, visitFields);
+    for (let index = 0; index < this.count; index++) this.eachOf(bucketAt(head, index), visitFields);
+    if (head.root !== undefined) visit(head.root, undefined);
   }
 
   override all(): readonly number[] {
-    const numbers = super.all().flatMap((bucket) => this.ofBucket(bucket));
-    return this.hasSignpost ? [...numbers, SIGNPOST] : numbers;
+    const numbers = super.all().flatMap((index) => this.ofIndex(index));
+    return this.head.home === undefined ? numbers : [...numbers, SIGNPOST];
   }
 }
 

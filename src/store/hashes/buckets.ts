@@ -38,6 +38,7 @@ export function scanPositionOf(tag: number): number {
 
 export interface Stretch {
   readonly bucket: number;
+  readonly start: number;
   /** The scan position at which the next bucket starts, or SCAN_END. */
   readonly end: number;
 }
@@ -48,7 +49,8 @@ export function stretchAt(place: number, count: number): Stretch {
   const half = highestBit(count);
   const isSplit = bucket >= half || bucket < count - half;
   const width = SCAN_END / (isSplit ? 2 * half : half);
-  return { bucket, end: scanPositionOf(bucket) + width };
+  const start = scanPositionOf(bucket);
+  return { bucket, start, end: start + width };
 }
 
 function highestBit(value: number): number {

@@ -127,3 +127,9 @@ export function replaced(fields: Uint8Array, start: number, end: number, field: 
   if (end < fields.length) bytes.set(fields.subarray(end), start + newBytes);
   return bytes;
 }
+
+/** Returns a view of the value of one field, or undefined if there is no such field. */
+export function valueIn(fields: Uint8Array, name: Uint8Array): Uint8Array | undefined {
+  const cursor = new FieldCursor(fields);
+  return cursor.find(name) ? cursor.value : undefined;
+}

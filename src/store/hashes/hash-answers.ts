@@ -9,14 +9,23 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { ByteSlab } from '../../base/bytes.js';
+import { ByteSlab, EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber, collectionOf } from '../collection.js';
 import { copyBytes, varintBytes, writeVarint } from '../segments/record.js';
 import type { FieldQuery } from '../requests.js';
-import { bucketOf, scanPositionOf, SCAN_END, stretchAt } from './buckets.js';
+import {
+  bucketAt,
+  bucketCount,
+  bucketsWith,
+  FIRST_PAGE_BUCKET,
+  pageTagOf,
+  ROOT_BUCKET,
+  ROOT_FIELD,
+} from './bucket-tables.js';
+import { scanPositionOf, SCAN_END, type Stretch, stretchAt } from './buckets.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
-import { type BucketSource, BucketMissing, type HashCounts } from './hash-draft.js';
+import { type BucketSource, BucketMissing } from './hash-draft.js';
 
 export interface HashPage {
   readonly next: number;
@@ -25,6 +34,7 @@ export interface HashPage {
 
 /** The maximum overhead of a reply beyond its values. */
 const ANSWER_BYTES = 16;
+const ROOT_CODE = ROOT_FIELD.charCodeAt(0);
 /** The allocator for replies, which are short-lived. */
 const SLAB = new ByteSlab();
 
@@ -43,19 +53,19 @@ export function encodeValues(values: readonly (Uint8Array | undefined)[]): Uint8
 }
 
 /** Returns the buckets that a reply needs. For a page it is only the first, because the page may end there. */
-export function bucketsFor(hash: BucketSource & HashCounts, question: FieldQuery): Iterable<number> {
+export function bucketsFor(hash: BucketSource, question: FieldQuery): Iterable<number> {
   switch (question.type) {
     case 'fields':
-      return new Set(question.names.map((name) => bucketOf(hash.tagOf(name), hash.buckets)));
+      return bucketsWith(hash, question.names);
     case 'all':
     case 'any':
       // No answer holds more.
       if (hash.valueBytes > LIMITS.maxValueBytes) return [];
-      return Array.from({ length: hash.buckets }, (_, bucket) => bucket);
+      return Array.from({ length: bucketCount(hash) }, (_, index) => bucketAt(hash, index));
     case 'some':
       return [stretchAt(question.at, hash.buckets).bucket];
     case 'page':
-      return question.from < SCAN_END ? [stretchAt(question.from, hash.buckets).bucket] : [];
+      return question.from < SCAN_END ? stretchesAt(hash, question.from).map(({ bucket }) => bucket) : [];
   }
 }
 
@@ -88,29 +98,48 @@ export function valuesIn(answer: Uint8Array | null, names: number): readonly (Ui
   return values;
 }
 
-/** @throws BucketMissing */
-export function encodePage(hash: BucketSource & HashCounts, from: number, limit: number): Uint8Array {
+/** Returns the bucket of each table that covers a scan position. */
+function stretchesAt({ buckets, pageBuckets }: BucketSource, position: number): readonly Stretch[] {
+  const ofFields = stretchAt(position, buckets);
+  if (pageBuckets === 0) return [ofFields];
+  const { bucket, start, end } = stretchAt(position, pageBuckets);
+  const both = [ofFields, { bucket: FIRST_PAGE_BUCKET + bucket, start, end }];
+  return Math.min(end, ofFields.end) < SCAN_END ? both : [...both, { bucket: ROOT_BUCKET, start: position, end }];
+}
+
+/**
+ * @param isSortedSet Whether it is a sorted set. Its root may have taken over the members since the scan began,
+ *   so it is on the last page even if the collection has become one record.
+ * @throws BucketMissing
+ */
+export function encodePage(hash: BucketSource, from: number, limit: number, isSortedSet: boolean): Uint8Array {
   const writer = new ByteWriter(1024);
-  let place = from;
+  let position = from;
   let count = 0;
-  while (place < SCAN_END && count < limit && writer.length < LIMITS.maxScanPageBytes) {
-    const isFirst = place === from;
-    const { bucket, end } = stretchAt(place, hash.buckets);
-    const fields = hash.read(bucket);
-    if (fields === undefined) {
-      if (isFirst) throw new BucketMissing();
+  while (position < SCAN_END && count < limit && writer.length < LIMITS.maxScanPageBytes) {
+    const stretches = stretchesAt(hash, position);
+    const contents = stretches.map(({ bucket }) => hash.readIntact(bucket));
+    if (contents.includes(undefined)) {
+      if (position === from) throw new BucketMissing();
       break;
     }
-    const cursor = new FieldCursor(fields);
-    while (cursor.next()) {
-      // What comes before has been on an earlier page, when there were more buckets.
-      if (isFirst && from > 0 && scanPositionOf(hash.tagOf(cursor.name)) < from) continue;
-      writer.raw(fields.subarray(cursor.start, cursor.end));
-      count++;
+    const next = Math.min(...stretches.map(({ end }) => end));
+    for (const [i, { bucket, start, end }] of stretches.entries()) {
+      const fields = contents[i] ?? EMPTY_BYTES;
+      // The rest of a bucket belongs to other steps, or was returned when there were more buckets.
+      const isPartial = start < position || end > next;
+      for (const cursor = new FieldCursor(fields); cursor.next();) {
+        if (isPartial && !(isSortedSet && bucketCount(hash) === 1 && cursor.name[0] === ROOT_CODE)) {
+          const at = scanPositionOf(bucket < ROOT_BUCKET ? hash.tagOf(cursor.name) : (pageTagOf(cursor.name) ?? 0));
+          if (at < position || at >= next) continue;
+        }
+        writer.raw(fields.subarray(cursor.start, cursor.end));
+        count++;
+      }
     }
-    place = end;
+    position = next;
   }
-  return pageOf(place >= SCAN_END ? 0 : place, writer.written());
+  return pageOf(position >= SCAN_END ? 0 : position, writer.written());
 }
 
 export function pageOf(next: number, fields: Uint8Array): Uint8Array {

@@ -1,97 +1,80 @@
 /**
- * This module holds a hash while it is being changed. Buckets are read on demand, and nothing stored changes until
- * everything is written atomically (hash-store.ts).
+ * This module holds a collection while it is being changed. Buckets are read on demand, and nothing stored changes
+ * until everything is written atomically (hash-store.ts). Each change splits or merges a few buckets, towards the counts
+ * of bucket-sizes.ts.
  *
- * Buckets keep a target size whatever the number of fields, so a field of a large hash costs at most about twice as
- * much as one of a small hash. Before cluster version 5, where a whole hash is deleted in one log entry, buckets grow
- * with their number. A very large field counts as only a few buckets (`weightOf`), because further splitting would not
- * help.
+ * Invariant: a field is in exactly one bucket, which is one of its `bucketsWith`. A change needs only those buckets. It
+ * reads any other only if that is available, and otherwise leaves the split or merge to a later change.
  */
-import { EMPTY_BYTES } from '../../base/bytes.js';
-import { MAX_BUCKETS } from './bucket-records.js';
+import { ByteSlab, concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
+import {
+  type BucketRules,
+  fitsOneRecord,
+  type HashCounts,
+  needsPaging,
+  pageWeightOf,
+  planFieldTable,
+  planPageTable,
+  weightOf,
+} from './bucket-sizes.js';
+import {
+  bucketAt,
+  bucketCount,
+  FIRST_PAGE_BUCKET,
+  hashedBucketOf,
+  MAX_BUCKETS,
+  MAX_PAGE_BUCKETS,
+  type NameHash,
+  pagedBucketOf,
+  pageTagOf,
+  ROOT_BUCKET,
+} from './bucket-tables.js';
 import { bucketOf, parentOf } from './buckets.js';
-import { type Field, fieldBytes, FieldCursor, replaced } from './fields.js';
+import { type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
 
-/** The maximum number of buckets that one field accounts for. */
-const MOST_BUCKETS = 8;
-/** The bucket count from which buckets grow with their number, before cluster version 5. */
-export const SMALL_BUCKETS = 1024;
-
-export interface HashCounts {
-  readonly buckets: number;
-  readonly fieldCount: number;
-  /** The total size of the fields. */
-  readonly valueBytes: number;
-  /** The total size of the fields, with large fields counting less (weightOf). */
-  readonly weight: number;
-}
-
-/** The stored state of a hash. */
-export interface BucketSource {
+/** The stored state of a collection. */
+export interface BucketSource extends HashCounts, NameHash {
   /** Returns a bucket's fields, which are borrowed, or undefined if they are not local. */
   read(bucket: number): Uint8Array | undefined;
-  tagOf(name: Uint8Array): number;
-}
-
-/**
- * Returns the weight of a field. A large field accounts for several buckets, so that few fields share a bucket with it.
- */
-export function weightOf(fieldBytes: number, bucketBytes: number): number {
-  return Math.min(fieldBytes, MOST_BUCKETS * bucketBytes);
-}
-
-/**
- * Returns the maximum number of bucket splits or merges for a change to fields of these sizes. It is about twice what
- * is needed, so that skipped steps are made up.
- */
-export function stepsFor(changedBytes: readonly number[], bucketBytes: number): number {
-  const weight = changedBytes.reduce((sum, bytes) => sum + weightOf(bytes, bucketBytes), 0);
-  return 2 + Math.ceil((2 * weight) / bucketBytes);
-}
-
-/** Returns the buckets that this many split or merge steps may read, in addition to those that the change affects. */
-export function neighbours(buckets: number, steps: number): ReadonlySet<number> {
-  const found = new Set<number>();
-  for (let step = 0; step < steps; step++) {
-    const parent = parentOf(buckets + step);
-    if (parent < buckets) found.add(parent);
-    const last = buckets - 1 - step;
-    if (last > 0) found.add(last).add(parentOf(last));
-  }
-  return found;
+  /** Works like `read` for a bucket that has not been verified, and also returns undefined if it is damaged. */
+  readIntact(bucket: number): Uint8Array | undefined;
 }
 
 /** Signals that a bucket that a change needs is missing. */
 export class BucketMissing extends Error {}
 
+const SLAB = new ByteSlab();
+
 export class HashDraft implements HashCounts {
   buckets: number;
+  pageBuckets: number;
+  isMixed: boolean;
   fieldCount: number;
   valueBytes: number;
   weight: number;
+  pageWeight: number;
+  /** The current contents of the changed buckets, none of which is a view into the store. Callers only read it. */
+  readonly changed = new Map<number, Uint8Array>();
   private readonly source: BucketSource;
-  private readonly bucketBytes: number;
+  private readonly rules: BucketRules;
+  /** The number of splits or merges that are left for the field table. */
   private stepsLeft: number;
-  private readonly smallBuckets: number;
-  /** The current contents of the changed buckets, each in its own memory. */
-  private readonly changed = new Map<number, Uint8Array>();
+  /** The part of `conversionBytes` that this change has used. */
+  private convertedBytes = 0;
   /** The buckets that have changed since `begin`. */
-  private readonly touched = new Set<number>();
+  private touched: Set<number> | undefined;
 
-  /**
-   * @param bucketBytes The target size of a bucket.
-   * @param steps The result of `stepsFor`.
-   * @param smallBuckets The bucket count from which buckets grow.
-   */
-  constructor(source: BucketSource & HashCounts, bucketBytes: number, steps: number, smallBuckets = Infinity) {
-    this.smallBuckets = smallBuckets;
-    const { buckets, fieldCount, valueBytes, weight } = source;
+  /** @param steps The result of `stepsFor`. */
+  constructor(source: BucketSource, rules: BucketRules, steps: number) {
     this.source = source;
-    this.buckets = buckets;
-    this.fieldCount = fieldCount;
-    this.valueBytes = valueBytes;
-    this.weight = weight;
-    this.bucketBytes = bucketBytes;
+    this.rules = rules;
+    this.buckets = source.buckets;
+    this.pageBuckets = source.pageBuckets;
+    this.isMixed = source.isMixed;
+    this.fieldCount = source.fieldCount;
+    this.valueBytes = source.valueBytes;
+    this.weight = source.weight;
+    this.pageWeight = source.pageWeight;
     this.stepsLeft = steps;
   }
 
@@ -100,71 +83,81 @@ export class HashDraft implements HashCounts {
   }
 
   /**
-   * Starts another change to the draft.
+   * Starts another change to the draft, whose writes are counted.
    * @param steps The result of `stepsFor`.
    */
   begin(steps: number): void {
     this.stepsLeft = steps;
-    this.touched.clear();
+    this.convertedBytes = 0;
+    this.touched = new Set();
   }
 
   get touchedBuckets(): number {
-    return this.touched.size;
+    return this.touched?.size ?? 0;
+  }
+
+  /** Whether the head that is written may hold a root bucket that `touchedBytes` does not count. */
+  get hasUntouchedRoot(): boolean {
+    return this.pageBuckets > 0 && this.touched?.has(ROOT_BUCKET) !== true;
   }
 
   get touchedBytes(): number {
     let bytes = 0;
-    for (const bucket of this.touched) bytes += this.changed.get(bucket)?.length ?? 0;
+    for (const bucket of this.touched ?? []) bytes += this.changed.get(bucket)?.length ?? 0;
     return bytes;
-  }
-
-  /** Yields the changed buckets that still exist, with their fields. */
-  *changedBuckets(): IterableIterator<readonly [bucket: number, fields: Uint8Array]> {
-    for (const change of this.changed) if (change[0] < this.buckets) yield change;
   }
 
   /** Returns a field's value, which is borrowed, or undefined if there is no such field. */
   get(name: Uint8Array): Uint8Array | undefined {
-    const cursor = new FieldCursor(this.fieldsOf(this.bucketWith(name)));
-    return cursor.find(name) ? cursor.value : undefined;
+    const paged = pagedBucketOf(this, name);
+    const value = paged === undefined ? undefined : valueIn(this.fieldsOf(paged), name);
+    if (value !== undefined || (paged !== undefined && !this.isMixed)) return value;
+    return valueIn(this.fieldsOf(hashedBucketOf(this, this.source, name)), name);
   }
 
-  /** Sets a field. Returns false if the hash already had it. */
+  /** Sets a field. Returns false if the collection already had it. */
   set(field: Field): boolean {
-    const bucket = this.bucketWith(field.name);
-    const fields = this.fieldsOf(bucket);
-    const cursor = new FieldCursor(fields);
-    const isNew = !cursor.find(field.name);
-    if (isNew) this.count(1, fieldBytes(field));
-    else {
-      this.count(-1, cursor.sizeBytes);
-      this.count(1, fieldBytes(field));
-    }
-    const [start, end] = isNew ? [fields.length, fields.length] : [cursor.start, cursor.end];
-    this.put(bucket, replaced(fields, start, end, field));
-    this.adapt();
+    const isNew = !this.replace(field.name, field);
+    if (this.rules.hasPages && this.pageBuckets === 0 && needsPaging(this, this.rules) && this.mayAddBuckets)
+      this.beginPaging();
+    this.adaptFieldTable();
     return isNew;
   }
 
   /** Deletes a field. Returns false if it did not exist. */
   delete(name: Uint8Array): boolean {
-    const bucket = this.bucketWith(name);
+    if (!this.replace(name, undefined)) return false;
+    this.adaptFieldTable();
+    if (this.pageBuckets > 0 && fitsOneRecord(this, this.rules)) this.maybeEndPaging();
+    return true;
+  }
+
+  /** Sets or removes a field, and returns whether it existed. */
+  private replace(name: Uint8Array, field: Field | undefined): boolean {
+    const paged = pagedBucketOf(this, name);
+    if (paged === undefined) return this.replaceIn(hashedBucketOf(this, this.source, name), name, field);
+    const { pageWeight } = this;
+    const existed =
+      this.replaceIn(paged, name, field) ||
+      (this.isMixed && this.replaceIn(hashedBucketOf(this, this.source, name), name, undefined));
+    this.adaptPageTable(2 * Math.abs(this.pageWeight - pageWeight));
+    return existed;
+  }
+
+  private replaceIn(bucket: number, name: Uint8Array, field: Field | undefined): boolean {
     const fields = this.fieldsOf(bucket);
     const cursor = new FieldCursor(fields);
-    if (!cursor.find(name)) return false;
-    this.count(-1, cursor.sizeBytes);
-    this.put(bucket, replaced(fields, cursor.start, cursor.end, undefined));
-    this.adapt();
-    return true;
+    const exists = cursor.find(name);
+    if (exists) this.count(bucket, -1, cursor.sizeBytes);
+    else if (field === undefined) return false;
+    if (field !== undefined) this.count(bucket, 1, fieldBytes(field));
+    this.put(bucket, replaced(fields, exists ? cursor.start : cursor.end, cursor.end, field));
+    return exists;
   }
 
   private put(bucket: number, fields: Uint8Array): void {
     this.changed.set(bucket, fields);
-    this.touched.add(bucket);
-  }
-
-  private bucketWith(name: Uint8Array): number {
-    return this.buckets === 1 ? 0 : bucketOf(this.source.tagOf(name), this.buckets);
+    this.touched?.add(bucket);
   }
 
   private fieldsOf(bucket: number): Uint8Array {
@@ -173,63 +166,119 @@ export class HashDraft implements HashCounts {
     return fields;
   }
 
-  /** @param sign 1 for an added field, -1 for a removed one. */
-  private count(sign: 1 | -1, sizeBytes: number): void {
-    this.fieldCount += sign;
-    this.valueBytes += sign * sizeBytes;
-    this.weight += sign * weightOf(sizeBytes, this.bucketBytes);
+  private ifAvailable(bucket: number): Uint8Array | undefined {
+    return this.changed.get(bucket) ?? this.source.readIntact(bucket);
   }
 
-  /** Splits or merges buckets, in a bounded number of steps, towards the count that fits the fields. */
-  private adapt(): void {
-    for (; this.stepsLeft > 0; this.stepsLeft--) {
-      if (this.weight > (this.buckets + 1) * this.usualBytes) {
-        if (this.buckets === MAX_BUCKETS || !this.split()) return;
-      } else if (this.buckets === 1 || 2 * this.weight > this.buckets * this.usualBytes || !this.join()) return;
+  /** @param sign 1 for an added field, -1 for a removed one. */
+  private count(bucket: number, sign: 1 | -1, sizeBytes: number): void {
+    const { largeBytes, smallBytes } = this.rules;
+    this.fieldCount += sign;
+    this.valueBytes += sign * sizeBytes;
+    if (bucket > ROOT_BUCKET) this.pageWeight += sign * pageWeightOf(sizeBytes, largeBytes);
+    if (bucket >= ROOT_BUCKET) return;
+    this.weight += sign * weightOf(sizeBytes, largeBytes);
+    if (smallBytes !== undefined) this.stepsLeft += 2 * Math.min(1, sizeBytes / smallBytes);
+  }
+
+  /** A full store must accept a change that adds nothing, so such a change does not convert an older collection. */
+  private get mayAddBuckets(): boolean {
+    const { smallBytes, memory } = this.rules;
+    return smallBytes === undefined || this.valueBytes > this.source.valueBytes || memory.hasHeadroom;
+  }
+
+  private beginPaging(): void {
+    this.pageBuckets = 1;
+    this.isMixed = true;
+    this.put(ROOT_BUCKET, EMPTY_BYTES);
+    this.put(FIRST_PAGE_BUCKET, EMPTY_BYTES);
+    if (this.buckets > 1) return;
+    for (const field of fieldsIn(this.fieldsOf(0)))
+      if (pagedBucketOf(this, field.name) !== undefined) this.replace(field.name, field);
+    this.isMixed = false;
+  }
+
+  private maybeEndPaging(): void {
+    const parts = Array.from({ length: bucketCount(this) }, (_, index) => this.ifAvailable(bucketAt(this, index)));
+    if (!parts.every((part) => part !== undefined)) return;
+    this.changed.clear();
+    this.put(0, concatBytes(parts));
+    this.buckets = 1;
+    this.pageBuckets = 0;
+    this.isMixed = false;
+    this.weight = this.valueBytes;
+    this.pageWeight = 0;
+  }
+
+  private adaptFieldTable(): void {
+    // Without fields, the table has no misplaced ones either.
+    if (this.weight === 0) this.isMixed = false;
+    for (; this.stepsLeft >= 1; this.stepsLeft--) {
+      const { buckets } = this;
+      const step = planFieldTable(this, this.rules);
+      if (step === 0 || (step > 0 && (buckets === MAX_BUCKETS || !this.mayAddBuckets || !this.tryChargeSplit())))
+        return;
+      if (!(step > 0 ? this.split(0, buckets) : this.merge(0, buckets))) return;
+      this.buckets += step;
     }
   }
 
-  private get usualBytes(): number {
-    return this.bucketBytes * Math.max(1, this.buckets / this.smallBuckets);
+  /** Returns false if the next split of the field table is optional, and beyond what is left for those. */
+  private tryChargeSplit(): boolean {
+    const { buckets, weight, rules } = this;
+    if (weight > (buckets + 1) * rules.largeBytes) return true;
+    // The next bucket to split has up to twice the average size.
+    this.convertedBytes += (2 * this.valueBytes) / bucketCount(this);
+    return this.convertedBytes <= rules.conversionBytes;
   }
 
-  /** Returns false if the next bucket to split is not available locally. */
-  private split(): boolean {
-    const parent = parentOf(this.buckets);
-    const fields = this.changed.get(parent) ?? this.source.read(parent);
+  private adaptPageTable(steps: number): void {
+    for (let left = steps; left > 0; left--) {
+      const { pageBuckets } = this;
+      const step = planPageTable(this, this.rules);
+      if (step === 0 || (step > 0 && pageBuckets === MAX_PAGE_BUCKETS)) return;
+      if (!(step > 0 ? this.split(FIRST_PAGE_BUCKET, pageBuckets) : this.merge(FIRST_PAGE_BUCKET, pageBuckets))) return;
+      this.pageBuckets += step;
+    }
+  }
+
+  /**
+   * Fills the bucket after the last of a table. Returns false if the bucket to split is not available.
+   * @param first The ID of the table's first bucket.
+   */
+  private split(first: number, count: number): boolean {
+    const parent = first + parentOf(count);
+    const fields = this.ifAvailable(parent);
     if (fields === undefined) return false;
-    this.buckets++;
     const cursor = new FieldCursor(fields);
-    const stays = new Uint8Array(fields.length);
-    const goes = new Uint8Array(fields.length);
+    const stays = SLAB.take(fields.length);
+    const goes = SLAB.take(fields.length);
     let [stayBytes, goBytes] = [0, 0];
     while (cursor.next()) {
       const field = fields.subarray(cursor.start, cursor.end);
-      if (bucketOf(this.source.tagOf(cursor.name), this.buckets) === parent) {
-        stays.set(field, stayBytes);
-        stayBytes += field.length;
-      } else {
+      const tag = first === 0 ? this.source.tagOf(cursor.name) : (pageTagOf(cursor.name) ?? 0);
+      if (bucketOf(tag, count + 1) === count) {
         goes.set(field, goBytes);
         goBytes += field.length;
+      } else {
+        stays.set(field, stayBytes);
+        stayBytes += field.length;
       }
     }
-    this.put(parent, stays.subarray(0, stayBytes));
-    this.put(this.buckets - 1, goBytes === 0 ? EMPTY_BYTES : goes.slice(0, goBytes));
+    if (first === 0 || goBytes > 0) this.put(parent, stays.subarray(0, stayBytes));
+    this.put(first + count, goes.subarray(0, goBytes));
     return true;
   }
 
-  private join(): boolean {
-    const last = this.buckets - 1;
-    const parent = parentOf(last);
-    const fields = this.changed.get(last) ?? this.source.read(last);
-    const others = this.changed.get(parent) ?? this.source.read(parent);
+  /** Empties the last bucket of a table. Returns false if it or its parent is not available. */
+  private merge(first: number, count: number): boolean {
+    const last = first + count - 1;
+    const parent = first + parentOf(count - 1);
+    const fields = this.ifAvailable(last);
+    const others = this.ifAvailable(parent);
     if (fields === undefined || others === undefined) return false;
-    const joined = new Uint8Array(others.length + fields.length);
-    joined.set(others);
-    joined.set(fields, others.length);
-    this.buckets--;
     this.changed.delete(last);
-    this.put(parent, joined);
+    this.put(parent, concatBytes([others, fields]));
     return true;
   }
 }

@@ -1,7 +1,8 @@
 /** This module changes collections in a segment store, each change in one step of its log. */
 import type { Collection } from '../collection.js';
 import { BucketMissing, type HashDraft } from './hash-draft.js';
-import type { StoredHash } from './hash-store.js';
+import type { HashPlan } from './hash-store.js';
+import type { StoredHash } from './stored-hash.js';
 import { wrongTypeError } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
@@ -24,30 +25,61 @@ export function editHash<Result>(
 ): { readonly result: Result; readonly isChanged: boolean } {
   store.advanceClock(nowMs);
   store.checkSizes(key, 0);
-  const { hashes } = store;
   for (;;) {
-    const before = hashToEdit(store, key, of);
-    const draft = hashes.draft(key, before, steps);
-    let result: Result;
-    try {
-      result = edit(draft);
-    } catch (error) {
-      if (!(error instanceof BucketMissing)) throw error;
-      // Lost with its segment, and the hash with it.
+    const prepared = prepareEdit(store, key, hashToEdit(store, key, of), steps, edit, of);
+    if (prepared === undefined) {
+      // A bucket was lost with its segment, and the collection with it.
       store.delete(key, nowMs);
       continue;
     }
-    if (!draft.isChanged) return { result, isChanged: false };
-    if (draft.fieldCount === 0) {
-      if (before !== undefined) store.delete(key, nowMs);
-      return { result, isChanged: before !== undefined };
+    const { before, draft, plan, result } = prepared;
+    if (plan === undefined) {
+      const isDeleted = draft.isChanged && before !== undefined;
+      if (isDeleted) store.delete(key, nowMs);
+      return { result, isChanged: isDeleted };
     }
-    const plan = hashes.makeSpace(key, before, draft, store.clockMs);
-    if (plan === undefined) continue;
-    hashes.write(key, before, draft, plan, version, of);
-    store.tidy(plan.bytes);
+    if (!store.hashes.makeSpace(key, before, draft, plan, store.clockMs)) continue;
+    writeEdit(store, prepared, plan, version);
     return { result, isChanged: true };
   }
+}
+
+/** An edit that has been computed but not written. It is valid until the collection changes. */
+export interface PreparedEdit<Result> {
+  readonly key: Uint8Array;
+  readonly of: Collection;
+  readonly before: StoredHash | undefined;
+  readonly draft: HashDraft;
+  /** Undefined if the edit changes nothing or removes the last field. */
+  readonly plan: HashPlan | undefined;
+  readonly result: Result;
+}
+
+/** Applies `edit` to a draft, and changes nothing. Returns undefined if a bucket that it needs is missing. */
+export function prepareEdit<Result>(
+  { hashes }: SegmentStore,
+  key: Uint8Array,
+  before: StoredHash | undefined,
+  steps: number,
+  edit: (draft: HashDraft) => Result,
+  of: Collection = 'hash',
+): PreparedEdit<Result> | undefined {
+  const draft = hashes.draft(key, before, steps, of);
+  let result: Result;
+  try {
+    result = edit(draft);
+  } catch (error) {
+    if (error instanceof BucketMissing) return undefined;
+    throw error;
+  }
+  const plan = draft.isChanged && draft.fieldCount > 0 ? hashes.plan(key, before, draft) : undefined;
+  return { key, of, before, draft, plan, result };
+}
+
+/** Writes an edit for whose plan there is space. */
+export function writeEdit(store: SegmentStore, edit: PreparedEdit<unknown>, plan: HashPlan, version: number): void {
+  store.hashes.write(edit.key, edit.before, edit.draft, plan, version, edit.of);
+  store.tidy(plan.bytes);
 }
 
 /**

@@ -1,59 +1,90 @@
 /**
- * This module encodes the head record of a large hash, which describes its buckets. It starts like the head of a large
- * value (fragments.ts), with the number of buckets in place of the number of fragments, and continues:
+ * This module encodes the head record of a large collection, which describes its buckets. It starts like the head of a
+ * large value (fragments.ts), with the number of all buckets in place of the number of fragments, and continues with
+ * varints:
  *
- *   number of fields(varint) weight(varint) bytes of the records of buckets(varint) (bucket(varint) records(varint))* [0 0 home]
+ *   head   := fields weight stored bytes (bucket records)* [paging] [0 0 home]
+ *   paging := page buckets 0 (2 * page weight + is mixed) (0 | length + 1 root bucket)      from cluster version 8 on
  *
  * bucket-records.ts describes how the bucket records are found.
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
+import { ByteSlab } from '../../base/bytes.js';
 import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import type { RecordView } from '../segments/record.js';
+import type { HashCounts } from './bucket-sizes.js';
+import { bucketCount } from './bucket-tables.js';
 
-export interface HashHead {
+export interface HashHead extends HashCounts {
   /** The version of the bucket records. */
   readonly run: number;
-  readonly buckets: number;
-  readonly fieldCount: number;
-  /** The total size of the fields. */
-  readonly valueBytes: number;
-  /** The total size of the fields, with large fields counting less (hash-draft.ts). */
-  readonly weight: number;
   /** The total size of the bucket records. */
   readonly storedBytes: number;
   /** The record count of each multi-record bucket that was written before cluster version 5. */
   readonly pieces: ReadonlyMap<number, number>;
   /** The key that the buckets carry, if the collection has been renamed since they were created. */
   readonly home: Uint8Array | undefined;
+  /** The root bucket, if the head holds it. In a decoded head it is borrowed from the record. */
+  readonly root: Uint8Array | undefined;
 }
 
 export const NO_PIECES: ReadonlyMap<number, number> = new Map();
 
+const SLAB = new ByteSlab();
+
 export function encodeHashHead(head: HashHead): Uint8Array {
-  const { run, buckets, valueBytes, fieldCount, weight, storedBytes, pieces } = head;
-  const writer = new ByteWriter(64).raw(encodeHeadValue({ version: run, count: buckets, valueBytes }));
+  const { run, pageBuckets, valueBytes, fieldCount, weight, storedBytes, pieces, root } = head;
+  const writer = new ByteWriter(SLAB.take(48 + (root?.length ?? 0)));
+  writer.raw(encodeHeadValue({ version: run, count: bucketCount(head), valueBytes }));
   writer.varint(fieldCount).varint(weight).varint(storedBytes);
   for (const [bucket, records] of pieces) writer.varint(bucket).varint(records);
+  if (pageBuckets > 0) {
+    writer.varint(pageBuckets).varint(0);
+    writer.varint(2 * head.pageWeight + (head.isMixed ? 1 : 0));
+    if (root === undefined) writer.varint(0);
+    else writer.varint(root.length + 1).raw(root);
+  }
   if (head.home !== undefined) writer.varint(0).varint(0).raw(head.home);
-  return writer.finish();
+  return writer.written();
 }
 
-/** Decodes the value in `view`, which is the head of a hash or its lazy-free record. */
+/** Decodes the value in `view`, which is the head of a collection or its lazy-free record. */
 export function decodeHashHead(view: RecordView): HashHead {
-  const { version: run, count: buckets, valueBytes } = decodeHeadValue(view);
+  const { version: run, count, valueBytes } = decodeHeadValue(view);
   const reader = new ByteReader(view.bytes.subarray(view.keyEnd + HEAD_VALUE_BYTES, view.valueEnd));
-  const [fieldCount, weight, storedBytes] = [reader.varint(), reader.varint(), reader.varint()];
-  let pieces = NO_PIECES;
+  const fieldCount = reader.varint();
+  const weight = reader.varint();
+  const storedBytes = reader.varint();
+  let pieces: Map<number, number> | undefined;
   let home: Uint8Array | undefined;
-  if (reader.remaining > 0) {
-    const found = new Map<number, number>();
-    while (reader.remaining > 0) {
-      const [bucket, records] = [reader.varint(), reader.varint()];
-      if (records === 0) home = new Uint8Array(reader.raw(reader.remaining));
-      else found.set(bucket, records);
+  let root: Uint8Array | undefined;
+  let pageBuckets = 0;
+  let paging = 0;
+  while (reader.remaining > 0) {
+    const first = reader.varint();
+    const records = reader.varint();
+    if (records > 0) (pieces ??= new Map()).set(first, records);
+    else if (first === 0) home = new Uint8Array(reader.raw(reader.remaining));
+    else {
+      pageBuckets = first;
+      paging = reader.varint();
+      const length = reader.varint();
+      if (length > 0) root = reader.raw(length - 1);
     }
-    pieces = found;
   }
-  return { run, buckets, fieldCount, valueBytes, weight, storedBytes, pieces, home };
+  return {
+    run,
+    buckets: pageBuckets === 0 ? count : count - 1 - pageBuckets,
+    pageBuckets,
+    isMixed: paging % 2 === 1,
+    fieldCount,
+    valueBytes,
+    weight,
+    pageWeight: Math.floor(paging / 2),
+    storedBytes,
+    pieces: pieces ?? NO_PIECES,
+    home,
+    root,
+  };
 }

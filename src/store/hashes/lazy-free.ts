@@ -27,7 +27,7 @@ interface Clearing {
   /** The tag of the lazy-free record, which stays valid when cleaning moves the record. */
   readonly tag: number;
   readonly run: number;
-  /** The buckets below this number have been removed. */
+  /** The buckets below this index have been removed. */
   bucket: number;
   /** The number of a segment that is needed to continue, or 0 if none. */
   awaited: number;
@@ -131,7 +131,7 @@ export class LazyFree {
     }
     const { records } = clearing;
     for (; clearing.bucket < records.count; clearing.bucket++) {
-      if (this.budget <= 0 || !this.list(clearing, records, records.ofBucket(clearing.bucket))) return;
+      if (this.budget <= 0 || !this.list(clearing, records, records.ofIndex(clearing.bucket))) return;
     }
     if (!this.list(clearing, records, [SIGNPOST])) return;
     const location = this.findRecord(clearing);

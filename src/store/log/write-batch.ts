@@ -4,7 +4,7 @@
  *
  *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset rules count(varint) mark(varint)* count(varint) write*
  *   offset  := clockOffsetMs(varint) in format 5; earlier formats have none, and mean 0
- *   rules   := 0(1 byte) | (1 | 2)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)        2: `knowsCollections`
+ *   rules   := 0(1 byte) | (1 | 2 | 3)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
  *   write   := kind(1 byte) fields
  *
  * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only
@@ -36,6 +36,8 @@ const POLICY = { noeviction: 0, lru: 1, ttl: 2 } as const;
 const LRU_KEEPS_LARGE = 3;
 /** The marker of rules with `knowsCollections`, from cluster version 5 on. */
 const KNOWS_COLLECTIONS = 2;
+/** The marker of rules that also have `hasSmallRecords`, from cluster version 8 on. */
+const SMALL_RECORDS = 3;
 
 export interface WriteBatch {
   readonly timeMs: number;
@@ -175,9 +177,9 @@ function decodeLogged(reader: ByteReader): LoggedWrite {
 }
 
 function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
-  writer.uint8(rules === undefined ? 0 : rules.knowsCollections === true ? KNOWS_COLLECTIONS : 1);
-  if (rules === undefined) return;
+  if (rules === undefined) return void writer.uint8(0);
   writer
+    .uint8(rules.hasSmallRecords === true ? SMALL_RECORDS : rules.knowsCollections === true ? KNOWS_COLLECTIONS : 1)
     .varint(rules.maxBytes === Infinity ? 0 : rules.maxBytes)
     .uint8(rules.keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[rules.policy]);
 }
@@ -185,6 +187,7 @@ function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
 function decodeRules(reader: ByteReader): MemoryRules | undefined {
   const form = reader.uint8();
   if (form === 0) return undefined;
+  if (form === SMALL_RECORDS) return { ...decodeCap(reader), knowsCollections: true, hasSmallRecords: true };
   return form === KNOWS_COLLECTIONS ? { ...decodeCap(reader), knowsCollections: true } : decodeCap(reader);
 }
 

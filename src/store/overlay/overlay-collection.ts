@@ -4,6 +4,7 @@ import type { KnownField, OverlayFields } from './overlay-fields.js';
 import type { OverlayKey } from './overlay-key.js';
 
 export interface CollectionHost {
+  readonly allowsCompactTrees: boolean;
   /** Charges the running command for one field. */
   onField(bytes: number): void;
   /** Called at the first change since the last save. */
@@ -24,6 +25,10 @@ export class OverlayCollection implements CollectionFields {
     this.host = host;
     this.owner = owner;
     this.fields = fields;
+  }
+
+  get allowsCompactTrees(): boolean {
+    return this.host.allowsCompactTrees;
   }
 
   get(name: string): Uint8Array | undefined {

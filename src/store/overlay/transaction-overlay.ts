@@ -38,6 +38,8 @@ export class TransactionOverlay implements CollectionHost {
   /** Is charged for each field of an open collection that is read or written. */
   meter: { onBytes(bytes: number, fields: number): void } | undefined;
   listener: KeyListener | undefined;
+  /** See `CollectionFields`. */
+  allowsCompactTrees = false;
   /** The collections that the running command has changed. */
   private unsaved: OverlayCollection[] = [];
   private keys = new Map<string, OverlayKey>();

@@ -52,7 +52,15 @@ export interface MemoryRules {
    * version 5 on, and stays in force once set.
    */
   readonly knowsCollections?: true;
+  /**
+   * Collections have small buckets and a page table (hashes/bucket-tables.ts). It applies from cluster version 8 on,
+   * requires `knowsCollections`, and stays in force once set.
+   */
+  readonly hasSmallRecords?: true;
 }
+
+/** The share of `liveLimitBytes` up to which a store has headroom. */
+const HEADROOM_SHARE = 0.8;
 
 export const NO_CAP: MemoryRules = { maxBytes: Infinity, policy: 'noeviction' };
 
@@ -61,7 +69,8 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
     a.maxBytes === b.maxBytes &&
     a.policy === b.policy &&
     a.keepsLarge === b.keepsLarge &&
-    a.knowsCollections === b.knowsCollections
+    a.knowsCollections === b.knowsCollections &&
+    a.hasSmallRecords === b.hasSmallRecords
   );
 }
 
@@ -92,6 +101,8 @@ export class MemoryCap {
   keepsLarge = false;
   /** See `MemoryRules.knowsCollections`. */
   knowsCollections = false;
+  /** See `MemoryRules.hasSmallRecords`. */
+  hasSmallRecords = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.
@@ -210,6 +221,13 @@ export class MemoryCap {
   /** Whether so much memory is free that cleaning may be deferred. */
   get isAmple(): boolean {
     return this.shared?.isAmple !== false;
+  }
+
+  /** Whether the live data may grow a little without any risk of eviction or refusal. */
+  get hasHeadroom(): boolean {
+    return this.isLimited
+      ? this.store.table.liveBytes < HEADROOM_SHARE * this.liveLimitBytes
+      : this.isAmple && !this.isTight;
   }
 
   private segmentBudget(limit: number): number {

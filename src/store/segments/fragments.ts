@@ -21,7 +21,7 @@ export interface HeadValue {
 export function encodeHeadValue(head: HeadValue): Uint8Array {
   const bytes = new Uint8Array(HEAD_VALUE_BYTES);
   write48(bytes, 0, head.version);
-  new DataView(bytes.buffer).setUint32(6, head.count, true);
+  for (let i = 0; i < 4; i++) bytes[6 + i] = head.count >>> (8 * i);
   write48(bytes, 10, head.valueBytes);
   return bytes;
 }

@@ -266,9 +266,13 @@ export class PartitionStore implements LocationCommands {
     if (!this.checksBytes) return true;
     if (!isRaw) return false;
     if (hashBytes(bytes, length, 0) === checksum) return true;
+    this.dropDamaged(number);
+    return false;
+  }
+
+  private dropDamaged(number: number): void {
     this.dropBytes(number);
     this.onDamaged(number);
-    return false;
   }
 
   /**
@@ -276,6 +280,14 @@ export class PartitionStore implements LocationCommands {
    * sealed, the segment is dropped and can be rebuilt. An open segment has no checksum to verify against.
    */
   isReadable(location: Location): boolean {
+    if (this.isSound(location)) return true;
+    const { number, isRaw } = this.table.get(segmentOf(location));
+    if (isRaw) this.dropDamaged(number);
+    return false;
+  }
+
+  /** Works like `isReadable`, but drops nothing. */
+  isSound(location: Location): boolean {
     const segment = this.table.get(segmentOf(location));
     if (!segment.isRaw) return false;
     if (!this.checksBytes || segment.state !== 'sealed') return true;
@@ -283,7 +295,7 @@ export class PartitionStore implements LocationCommands {
     this.scratch.read(segment.bytes, offset);
     if (segment.isAsNoted(offset, this.scratch.sizeBytes)) return true;
     // Nothing was noted yet of a segment that has come from elsewhere.
-    if (!this.isIntact(segment)) return false;
+    if (hashBytes(segment.bytes, segment.length, 0) !== segment.checksum) return false;
     this.table.noteBytes(segment);
     return true;
   }

@@ -110,7 +110,7 @@ export class StoredEntry {
       at += bytes.length;
     };
     if (!isHead(this.record.kind)) take(this.value());
-    else this.values.eachFragment(this.record, () => take(this.store.found.value()));
+    else this.values.eachFragment(this.record, take);
     this.reread();
     return target;
   }
@@ -131,12 +131,12 @@ export class StoredEntry {
     }
     const parts: Uint8Array[] = [];
     const segments = new Set<number>();
-    const keep = (location: number): void => {
-      parts.push(this.store.found.value());
+    const keep = (bytes: Uint8Array, location = this.location): void => {
+      parts.push(bytes);
       segments.add(segmentOf(location));
     };
     if (isHead(this.record.kind)) this.values.eachFragment(this.record, keep);
-    else keep(this.location);
+    else keep(this.record.value());
     const unpins = Array.from(segments, (number) => this.store.table.get(number).pin());
     this.reread();
     const { valueBytes: bytes } = this;

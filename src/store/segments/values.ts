@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.js';
 import { packedLength } from '../../compression/value-packer.js';
 import { recounted, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
 import { decodeHeadValue, encodeHeadValue } from './fragments.js';
-import { recordsUnder } from '../hashes/bucket-records.js';
+import { recordsUnder, type VisitContent } from '../hashes/bucket-records.js';
 import { decodeHashHead } from '../hashes/hash-head.js';
 import { LazyFree } from '../hashes/lazy-free.js';
 import { type Location, segmentOf } from './layout.js';
@@ -382,19 +382,15 @@ export class Values {
   /** Copies the large value whose head is `view` to `target` at `at`. */
   copyFragments(view: RecordView, target: Uint8Array, at: number): void {
     let cursor = at;
-    this.eachFragment(view, () => {
-      const piece = this.store.found.value();
+    this.eachFragment(view, (piece) => {
       copyBytes(piece, target, cursor);
       cursor += piece.length;
     });
   }
 
-  /** Calls `visit` with the location of each fragment in order, with the fragment in `store.found`. */
-  eachFragment(head: RecordView, visit: (location: Location) => void): void {
-    recordsUnder(this.store, head).eachWithContent((location) => {
-      assert(location !== 0, 'every fragment of a value is in the index');
-      visit(location);
-    });
+  /** Visits the parts of a large value in order. */
+  eachFragment(head: RecordView, visit: VisitContent): void {
+    recordsUnder(this.store, head).eachWithContent(visit);
   }
 
   private collectFragments(head: RecordView, refs: RecordRefs): void {

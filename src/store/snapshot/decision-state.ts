@@ -11,6 +11,8 @@ const KEEPS_LARGE = POLICIES.length;
  * The separator before each list that a store with `knowsCollections` adds. It is lower than any number in the lists.
  */
 const NEXT_LIST = -(2 ** 32);
+/** The last number of a store with `hasSmallRecords`. */
+const SMALL_RECORDS = NEXT_LIST - 1;
 
 /**
  * Returns the decision state. The policy is encoded as its index in the list of policies, or as the index after the
@@ -34,6 +36,7 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...(store.cap.knowsCollections
       ? [NEXT_LIST, ...store.values.remains.position, NEXT_LIST, ...store.evictor.lasting.position]
       : []),
+    ...(store.cap.hasSmallRecords ? [SMALL_RECORDS] : []),
   ];
 }
 
@@ -48,9 +51,10 @@ export function restoreDecisionState(store: SegmentStore, state: readonly number
   const [remains, lasting] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
   store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, remains < 0 ? undefined : remains));
   store.cap.knowsCollections = remains >= 0;
+  store.cap.hasSmallRecords = state.at(-1) === SMALL_RECORDS;
   if (remains >= 0) {
     store.values.remains.restore(state.slice(remains + 1, lasting));
-    store.evictor.lasting.restore(state.slice(lasting + 1));
+    store.evictor.lasting.restore(state.slice(lasting + 1, store.cap.hasSmallRecords ? -1 : undefined));
   }
   store.cleaner.restore(state.slice(9, 13));
   store.expirer.restore(state.slice(13, 17));

@@ -143,7 +143,12 @@ test('a stream that is trimmed to about a length loses its entries by hundreds',
 });
 
 test('a full store lets elements be popped, and loses none that is to be moved', async () => {
-  cache.store.setMemoryRules({ maxBytes: 1_000_000, policy: 'noeviction', knowsCollections: true });
+  cache.store.setMemoryRules({
+    maxBytes: 1_000_000,
+    policy: 'noeviction',
+    knowsCollections: true,
+    hasSmallRecords: true,
+  });
   await fill('RPUSH {k}a');
   const lengths = async (): Promise<number> =>
     (await lines('LLEN {k}a', 'LLEN {k}b')).reduce((sum, reply) => sum + Number(reply.slice(1)), 0);

@@ -30,7 +30,12 @@ test.each([
 });
 
 test('a producer that is refused at the memory limit is tried once more, without effect', async () => {
-  cache.store.setMemoryRules({ maxBytes: 1_000_000, policy: 'noeviction', knowsCollections: true });
+  cache.store.setMemoryRules({
+    maxBytes: 1_000_000,
+    policy: 'noeviction',
+    knowsCollections: true,
+    hasSmallRecords: true,
+  });
   const push = ['EVAL', "return redis.call('RPUSH', KEYS[1], string.rep('.', 900000))", '1', 'k'];
   expect(await pipeline(client, [push, 'EXISTS k'])).toEqual([expect.stringMatching(/^-OOM/), 0]);
   expect(programs).toBe(2);

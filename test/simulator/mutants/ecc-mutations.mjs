@@ -108,8 +108,15 @@ export const ECC_MUTATIONS = [
     name: 'fields-lost-when-buckets-are-split',
     breaks: 'a field that was set stays, whatever the number of buckets',
     file: 'src/store/hashes/hash-draft.ts',
-    find: 'this.put(this.buckets - 1, goBytes === 0 ? EMPTY_BYTES : goes.slice(0, goBytes));',
-    put: 'this.put(this.buckets - 1, EMPTY_BYTES);',
+    find: 'this.put(first + count, goes.subarray(0, goBytes));',
+    put: 'this.put(first + count, EMPTY_BYTES);',
+  },
+  {
+    name: 'head-keeps-its-old-root',
+    breaks: 'the head of a paged collection holds the newest root',
+    file: 'src/store/hashes/hash-store.ts',
+    find: 'if (changed === undefined) return old?.root',
+    put: 'if (changed === undefined || old?.root) return old?.root',
   },
   {
     name: 'misses-named-alike-by-each-primary',

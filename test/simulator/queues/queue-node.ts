@@ -16,6 +16,9 @@ import type { QueueResult } from './queue-model.js';
 export const QUEUE = fromLatin1('queue');
 const TIMEOUT_MS = 2_000;
 
+/** Most elements are so large that two of them make a paged list. The others fit its push buffer. */
+const padded = (element: string): Uint8Array => fromLatin1(/[05]$/.test(element) ? element : element.padEnd(600));
+
 export class QueueNode {
   readonly life: Life;
   readonly host: string;
@@ -59,7 +62,7 @@ export class QueueNode {
 
   /** @param args behind the key */
   async command(name: string, ...args: readonly string[]): Promise<QueueResult | DcacheError> {
-    const commands = [[fromLatin1(name), QUEUE, ...args.map(fromLatin1)]];
+    const commands = [[fromLatin1(name), QUEUE, ...args.map(padded)]];
     const script = { program: encodeCommands({ watched: [], commands, protocol: 2 }), readsOnly: false };
     const requests = [{ type: 'get', key: QUEUE, hash: { type: 'any' } }] as const;
     const reply = await this.ask({ type: 'transaction', key: QUEUE, unchanged: [], requests, script });
@@ -69,6 +72,6 @@ export class QueueNode {
     assert(typeof replies === 'object' && !('refused' in replies), 'a push or a pop is carried out');
     const [first = '', element = ''] = replies.map(toLatin1).join('').split('\r\n');
     assert(!first.startsWith('-'), first);
-    return first.startsWith(':') ? Number(first.slice(1)) : first === '$-1' ? null : element;
+    return first.startsWith(':') ? Number(first.slice(1)) : first === '$-1' ? null : element.trimEnd();
   }
 }

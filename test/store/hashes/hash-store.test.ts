@@ -5,6 +5,7 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { pageIn, valuesIn } from '../../../src/store/hashes/hash-answers.js';
+import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, type HashChange, type FieldQuery, type KeyRequest } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { bytes } from '../store-fixture.js';
@@ -141,4 +142,34 @@ test('a scan finds every field exactly once that is there all the time, while bu
     ),
     { numRuns: 30 },
   );
+});
+
+describe('a hash with the buckets of an earlier cluster version', () => {
+  const buckets = (): number => store.segmentStore.partition.index.size - 1;
+  const overwriting = (number: number): KeyRequest => ({
+    type: 'change-hash',
+    key: KEY,
+    change: { type: 'set', fields: [fieldNamed(number)] },
+  });
+  const many = Array.from({ length: 2_000 }, (_, i) => overwriting(i));
+  beforeEach(() => {
+    fill(0, 10_000);
+    store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true });
+  });
+
+  test('gets small buckets as it is written to', () => {
+    const before = buckets();
+    for (let i = 0; i < 400; i++) change({ type: 'set', fields: [fieldNamed(i)] });
+    expect(buckets()).toBeGreaterThan(4 * before);
+    expect(get(9_999)).toBe('value of 9999');
+  });
+
+  test.each<[string, readonly KeyRequest[]]>([
+    ['together', many],
+    ['one by one', many.flatMap((each): KeyRequest[] => [each, { type: 'inspect', key: KEY }])],
+  ])('is converted only a little by a request that writes many fields %s', (_, requests) => {
+    const before = buckets();
+    expect(store.apply({ type: 'transaction', key: KEY, unchanged: [], requests }).type).toBe('transaction');
+    expect(buckets() - before).toBeLessThan(200);
+  });
 });

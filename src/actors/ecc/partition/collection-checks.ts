@@ -3,6 +3,7 @@
  * iteration. Most of its work is to verify each bucket against what was sealed and to check that none is lost, so for a
  * large collection that is done in the preceding iterations. Buckets written meanwhile need neither check.
  */
+import { ROOT_BUCKET } from '../../../store/hashes/bucket-tables.js';
 import { RECORD_HASH_HEAD } from '../../../store/segments/record.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { LedPartition } from '../replica.js';
@@ -47,15 +48,20 @@ export class CollectionChecks {
     const location = partition.find(partition.keyTag(key), key, 0, key.length);
     if (location === 0 || partition.found.kind !== RECORD_HASH_HEAD || !partition.isReadable(location)) return 'none';
     const hash = hashes.found(key);
-    if (hash.head === undefined || hash.buckets <= BUCKETS_A_TURN) return 'none';
+    // The tables grow independently, so they are checked side by side. The root bucket precedes the page table.
+    const rows = Math.max(hash.buckets, 1 + hash.pageBuckets);
+    if (hash.head === undefined || rows <= BUCKETS_A_TURN) return 'none';
     const { run } = hash.head;
     const known = this.progress.get(pending);
     const progress = known?.run === run ? known : { run, losses, next: 0, isWhole: true };
-    if (progress.next >= hash.buckets) return progress.isWhole && progress.losses === losses ? 'whole' : 'sound';
-    const end = Math.min(hash.buckets, progress.next + BUCKETS_A_TURN);
-    for (; progress.next < end; progress.next++) if (!hash.isReadable(progress.next)) progress.isWhole = false;
+    if (progress.next >= rows) return progress.isWhole && progress.losses === losses ? 'whole' : 'sound';
+    const end = Math.min(rows, progress.next + BUCKETS_A_TURN);
+    for (; progress.next < end; progress.next++) {
+      if (!hash.isReadable(progress.next)) progress.isWhole = false;
+      if (!hash.isReadable(ROOT_BUCKET + progress.next)) progress.isWhole = false;
+    }
     // Those that it grows by from now on are new.
-    if (end === hash.buckets) progress.next = Infinity;
+    if (end === rows) progress.next = Infinity;
     this.progress.set(pending, progress);
     this.attemptLater(pending);
     return 'in progress';

@@ -1,4 +1,7 @@
 /** Executes requests against a partition's store, by the same rules as in raft mode (store/kv-decisions.ts). */
+import type { PreparedChange } from '../../../store/commands/change-hash.js';
+import { writeEdit } from '../../../store/hashes/hash-edits.js';
+import type { RequestOfType } from '../../../store/keyspace.js';
 import { KvDecisions, NotedMisses } from '../../../store/kv-decisions.js';
 import type { ValueWrite } from '../../../store/log/logged-writes.js';
 import type {
@@ -51,6 +54,23 @@ export class Decisions {
 
   write(request: KeyWrite): WriteReply {
     return this.decisions.write(this.misses.settle(request));
+  }
+
+  /**
+   * Like `write`, for a change that has just been computed. It is computed again unless it only has to be appended: space
+   * must be made first, or the remains of another value must be removed.
+   */
+  writePrepared(request: RequestOfType<'change-hash'>, prepared: PreparedChange): WriteReply {
+    const { store } = this.primary;
+    const { key, before, plan, result } = prepared;
+    const tag = store.partition.keyTag(key);
+    if (plan === undefined || 'type' in result || !store.hashes.canAppend(prepared.draft, plan))
+      return this.write(request);
+    if (before === undefined && store.partition.index.first(tag) !== 0) return this.write(request);
+    this.misses.forget(key);
+    const version = this.primary.nextVersion(tag);
+    writeEdit(store, prepared, plan, version);
+    return { type: 'change-hash', count: result.count, value: result.value, version };
   }
 
   /** Like `write`, for a request whose value has already been written as `run`. The run is consumed. */

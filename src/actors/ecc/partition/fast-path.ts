@@ -4,6 +4,8 @@
  * invalidation.
  */
 import { encodeValues } from '../../../store/hashes/hash-answers.js';
+import { StoredHash } from '../../../store/hashes/stored-hash.js';
+import type { RequestOfType } from '../../../store/keyspace.js';
 import type { ReadKey } from '../../../store/overlay/overlay-key.js';
 import type { KeyReply, KvReply, ReadReply } from '../../../store/requests.js';
 import { type FastRequest, KeyNeeded, type LoneResult, type ScriptedTransaction } from '../../../store/scripts.js';
@@ -15,6 +17,8 @@ const MOST_BYTES = 64 * 1024;
 const NO_REPLIES: readonly KeyReply[] = [];
 
 export class FastPath {
+  /** The collection that the last `tryCommand` or `tryOpen` found. It is valid until the next change to the store. */
+  opened: StoredHash | undefined;
   private readonly deps: PartitionServiceDeps;
   private nowMs = 0;
 
@@ -66,17 +70,33 @@ export class FastPath {
     }
   }
 
+  /** Looks up the collection that a change is for. Returns false if the change needs the slow path. */
+  tryOpen({ key, change }: RequestOfType<'change-hash'>, nowMs: number): boolean {
+    const { store } = this.deps.primary;
+    this.nowMs = nowMs;
+    if (change.type === 'rename' || !this.isAvailable({ type: 'inspect', key })) return false;
+    if (store.lookUp(key, nowMs) === 'hit') {
+      if (store.entry.collection !== (change.of ?? 'hash')) return false;
+      this.opened = store.hashes.found(key);
+    } else this.opened = undefined;
+    return true;
+  }
+
   private readonly read: ReadKey = (request) => {
     const reply = this.tryKey(request);
     if (reply === undefined) throw new KeyNeeded(request.key, request);
+    this.opened = reply.type === 'inspect' && reply.reader instanceof StoredHash ? reply.reader : undefined;
     return reply;
   };
 
   private tryKey(request: Parameters<ReadKey>[0]): ReadReply | undefined {
+    return this.isAvailable(request) ? this.deps.decisions.read(request, this.nowMs) : undefined;
+  }
+
+  private isAvailable(request: Parameters<ReadKey>[0]): boolean {
     const { primary, decisions } = this.deps;
     const { store } = primary;
-    if (decisions.segmentsNeeded(request).length > 0) return undefined;
-    if (store.values.expiringBytes > 0 && store.lookUp(request.key, this.nowMs) === 'expired') return undefined;
-    return decisions.read(request, this.nowMs);
+    if (decisions.segmentsNeeded(request).length > 0) return false;
+    return store.values.expiringBytes === 0 || store.lookUp(request.key, this.nowMs) !== 'expired';
   }
 }

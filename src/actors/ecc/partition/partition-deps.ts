@@ -2,6 +2,7 @@
  * Defines the dependencies of the modules that serve one partition, and the interfaces between them
  * (partition-service.ts).
  */
+import type { Features } from '../../../compat/features.js';
 import type { DcacheError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/log.js';
 import type { Repacking } from '../../../store/segments/repacking.js';
@@ -39,8 +40,8 @@ export interface PartitionServiceDeps {
   readonly slices: Slices;
   /** Returns whether all members support the log entry that deletes all keys. */
   deletesKeysAtomically(): boolean;
-  /** Returns whether all members support collections of any size. */
-  knowsCollections(): boolean;
+  /** Returns the features that all members support. */
+  features(): Features;
   /** How large values are split. Defaults to the values in LIMITS. */
   readonly pieceSizes?: PieceSizes | undefined;
   readonly logger: Logger;
@@ -90,4 +91,13 @@ export interface Serving {
   /** Gives up a request that this primary can no longer answer. */
   giveUp(pending: PendingRequest): void;
   onProgress(): void;
+}
+
+/** Lets the partition's store write the formats that all members support by now. */
+export function adoptFormats(deps: PartitionServiceDeps): void {
+  const { cap } = deps.primary.store;
+  if (cap.hasSmallRecords) return;
+  const { collections, smallRecords } = deps.features();
+  cap.knowsCollections ||= collections;
+  cap.hasSmallRecords = smallRecords;
 }

@@ -107,7 +107,7 @@ export class PartitionScripts {
           scripts.beginLong(request, read, wallMs, isHere),
         );
       else {
-        scripts.begin(read, wallMs, isHere, this.deps.knowsCollections());
+        scripts.begin(read, wallMs, isHere, this.deps.features().collections);
         answer = scripts.run(request.script, request.requests);
       }
     } catch (error) {

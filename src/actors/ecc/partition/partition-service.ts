@@ -14,23 +14,34 @@
 import { assert } from '../../../base/assert.js';
 import type { ByteSlab } from '../../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { prepareChange } from '../../../store/commands/change-hash.js';
 import { storedExpiry } from '../../../store/commands/write-options.js';
-import { releaseReply, type GetReply, type GetRequest, type KeyWrite, type KvReply } from '../../../store/requests.js';
+import { NO_COST } from '../../../store/hashes/hash-store.js';
+import type { StoredHash } from '../../../store/hashes/stored-hash.js';
+import {
+  releaseReply,
+  type GetReply,
+  type GetRequest,
+  type KeyWrite,
+  type KvReply,
+  type WriteReply,
+} from '../../../store/requests.js';
 import { type FastRequest, isScripted, type ScriptedTransaction } from '../../../store/scripts.js';
 import { areOver, NO_INVALIDATIONS, type Invalidation } from '../../../store/watch/invalidations.js';
 import { KeyEventBuffer } from '../../../store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../store/watch/key-watch.js';
-import { SMALL_SET_BYTES } from '../../../store/write-cost.js';
+import { placedBuckets, SMALL_SET_BYTES } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import type { LedPartition } from '../replica.js';
 import { FastPath } from './fast-path.js';
 import type { Holdable } from './near-holds.js';
-import type { PartitionServiceDeps, Serving } from './partition-deps.js';
+import { adoptFormats, type PartitionServiceDeps, type Serving } from './partition-deps.js';
 import type { PartitionMaintenance } from './partition-maintenance.js';
 import { SlowPath } from './slow-path.js';
 
 type SetRequest = Extract<KeyWrite, { readonly type: 'set' }>;
+type ChangeRequest = Extract<KeyWrite, { readonly type: 'change-hash' }>;
 
 interface Waiting {
   readonly pending: PendingRequest;
@@ -119,6 +130,7 @@ export class PartitionService implements Serving {
     const { request } = pending;
     this.requests++;
     if (isScripted(request) && this.tryFastCommand(pending, request)) return;
+    if (request.type === 'change-hash' && this.tryFastChange(pending, request)) return;
     if (request.type !== 'set' || !this.tryFastSet(pending, request)) this.general.execute(pending);
   }
 
@@ -128,9 +140,7 @@ export class PartitionService implements Serving {
    */
   private tryFastCommand(pending: PendingRequest, request: ScriptedTransaction): boolean {
     const { primary, deps, general } = this;
-    if (pending.settled || this.hasEnded || this.isDraining || deps.isHindered() || general.runsLongScript)
-      return false;
-    if (!primary.serving || primary.isFull || request.requests.length !== 1) return false;
+    if (!this.acceptsNow(pending) || request.requests.length !== 1) return false;
     const nowMs = deps.clock.timeMs();
     const result = this.fastPath.tryCommand(request, nowMs);
     if (result === undefined) return false;
@@ -141,22 +151,63 @@ export class PartitionService implements Serving {
       this.respond(pending, done, primary.uncommittedIndexOf(primary.store.partition.keyTag(request.key)), false);
       return true;
     }
-    primary.store.cap.knowsCollections ||= deps.knowsCollections();
-    if (deps.decisions.segmentsNeeded(write).length > 0 || !general.hasSpaceFor(write, nowMs)) return false;
-    const { result: reply, index } = this.change(() => {
-      primary.store.advanceClock(nowMs);
-      return deps.decisions.write(write);
-    });
-    if (index > 0) pending.mayHaveApplied = true;
-    if (events !== undefined && reply.type !== 'rejected') general.noteWrite({ ...request, events }, done, nowMs);
-    this.respond(
-      pending,
-      reply.type === 'rejected' ? reply : done,
-      Math.max(index, general.newestOf(write)),
-      index > 0,
-    );
-    if (index > 0) pending.onPlaced();
+    const written = this.tryWrite(write, this.fastPath.opened, nowMs);
+    if (written === undefined) return false;
+    if (events !== undefined && written.result.type !== 'rejected')
+      general.noteWrite({ ...request, events }, done, nowMs);
+    this.respondToWrite(pending, write, written.result.type === 'rejected' ? written.result : done, written.index);
     return true;
+  }
+
+  /** Works like `tryFastCommand`, for a change to a hash or set. */
+  private tryFastChange(pending: PendingRequest, request: ChangeRequest): boolean {
+    if (!this.acceptsNow(pending)) return false;
+    const nowMs = this.deps.clock.timeMs();
+    if (!this.fastPath.tryOpen(request, nowMs)) return false;
+    const written = this.tryWrite(request, this.fastPath.opened, nowMs);
+    if (written === undefined) return false;
+    this.general.noteWrite(request, written.result, nowMs);
+    this.respondToWrite(pending, request, written.result, written.index);
+    return true;
+  }
+
+  private acceptsNow({ settled }: PendingRequest): boolean {
+    const { primary } = this;
+    if (settled || this.hasEnded || this.isDraining || this.deps.isHindered()) return false;
+    return primary.serving && !primary.isFull && !this.general.runsLongScript;
+  }
+
+  /**
+   * Computes a change once, for its cost and for its records. Returns undefined, without any effect, if a bucket or
+   * memory is lacking.
+   * @param before The collection as it was opened in this step, if it exists.
+   */
+  private tryWrite(
+    request: ChangeRequest,
+    before: StoredHash | undefined,
+    nowMs: number,
+  ): { readonly result: WriteReply; readonly index: number } | undefined {
+    const { deps } = this;
+    const { store, memory } = this.primary;
+    adoptFormats(deps);
+    if (before !== undefined) before.verifies = true;
+    const prepared = prepareChange(store, request, before);
+    if (prepared === undefined) return undefined;
+    const { plan } = prepared;
+    // The signpost of a renamed collection may have to be removed, and has not been verified.
+    if (before?.head?.home !== undefined && plan?.isSmall !== false) return undefined;
+    if (!memory.hasSpaceFor(placedBuckets(store, request.key.length, plan ?? NO_COST).bytes)) return undefined;
+    return this.change(() => {
+      store.advanceClock(nowMs);
+      return deps.decisions.writePrepared(request, prepared);
+    });
+  }
+
+  private respondToWrite(pending: PendingRequest, write: ChangeRequest, reply: KvReply, index: number): void {
+    if (index === 0) return this.respond(pending, reply, this.general.newestOf(write), false);
+    pending.mayHaveApplied = true;
+    this.respond(pending, reply, index, true);
+    pending.onPlaced();
   }
 
   /**
@@ -179,7 +230,7 @@ export class PartitionService implements Serving {
     if (!store.canSetFast(key, value.length, nowMs)) return false;
     const { value: stored, isPacked = false } = deps.pack(request) as SetRequest;
     deps.decisions.misses.forget(key);
-    store.cap.knowsCollections ||= deps.knowsCollections();
+    adoptFormats(deps);
     if (isWanted) store.values.news = this.news;
     const { result: version, index } = primary.change(() => {
       const timeMs = store.advanceClock(nowMs);
@@ -284,7 +335,7 @@ export class PartitionService implements Serving {
   change<Result>(work: () => Result, isOneStep = false): { readonly result: Result; readonly index: number } {
     const { primary } = this;
     const { store } = primary;
-    store.cap.knowsCollections ||= this.deps.knowsCollections();
+    adoptFormats(this.deps);
     store.values.news = this.news;
     const changed = primary.change(work, isOneStep);
     this.news.onLogged(changed.index);

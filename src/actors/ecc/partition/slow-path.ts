@@ -8,7 +8,7 @@ import { DcacheError } from '../../../base/errors.js';
 import { isWrite, type KeyWrite, type KvReply } from '../../../store/requests.js';
 import type { ScanRequest } from '../../../store/scan/scan-page.js';
 import { isScripted } from '../../../store/scripts.js';
-import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
+import type { WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { Admission } from './admission.js';
@@ -16,7 +16,7 @@ import { CollectionChecks } from './collection-checks.js';
 import type { KeyedRequest } from './decisions.js';
 import { LargeWrites } from './large-writes.js';
 import { OldValues } from './old-values.js';
-import type { PartitionServiceDeps, Serving } from './partition-deps.js';
+import { adoptFormats, type PartitionServiceDeps, type Serving } from './partition-deps.js';
 import { PartitionFlush } from './partition-flush.js';
 import { PartitionMaintenance } from './partition-maintenance.js';
 import { PartitionScripts } from './partition-scripts.js';
@@ -122,7 +122,7 @@ export class SlowPath {
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
     const { primary, decisions, clock } = this.deps;
-    primary.store.cap.knowsCollections ||= this.deps.knowsCollections();
+    adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
     const needed = decisions.segmentsNeeded(request, check !== 'none');
@@ -204,14 +204,6 @@ export class SlowPath {
       this.waitForSpace(pending, verdict);
     }
     return verdict === 'now';
-  }
-
-  /** Returns whether the write may execute now, without using the reserve for consumers. */
-  hasSpaceFor(write: KeyWrite, nowMs: number): boolean {
-    const { memory, store } = this.deps.primary;
-    if (memory.pressure !== 'none') return false;
-    const { allowanceBytes } = memory;
-    return allowanceBytes === Infinity || costOfWrite(store, write, nowMs).bytes <= allowanceBytes;
   }
 
   /** Whether a time-sliced script is in progress, for which the commands on its keys must wait. */

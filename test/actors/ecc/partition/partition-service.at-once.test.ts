@@ -2,6 +2,8 @@
  * Tests that the fast path and the slow path of a set (partition-service.ts, slow-path.ts) write the same data, each on
  * a real primary.
  */
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
+import { featuresOf } from '../../../../src/compat/features.js';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
@@ -78,7 +80,7 @@ class Led {
       onRefused: ignore,
       onChanged: ignore,
       giveBack: ignore,
-      knowsCollections: () => true,
+      features: () => featuresOf(NEWEST_CLUSTER_VERSION),
       deletesKeysAtomically: () => true,
       largestWriteBytes: () => Infinity,
       pack: (write) => write,

@@ -1,4 +1,6 @@
 /** A fixture with the service of one partition. The test controls the primary's commits and all other dependencies. */
+import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
+import { featuresOf } from '../../../../src/compat/features.js';
 import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
 import { NearHolds, nearRules } from '../../../../src/actors/ecc/partition/near-holds.js';
 import { Decisions } from '../../../../src/actors/ecc/partition/decisions.js';
@@ -98,7 +100,7 @@ export class ServedPartition {
       lease,
       scheduler,
       slices: new Slices(scheduler),
-      knowsCollections: () => true,
+      features: () => featuresOf(NEWEST_CLUSTER_VERSION),
       deletesKeysAtomically: () => this.deletesKeysAtomically,
       clock: { timeMs: () => this.wallMs, maybeLogTime: () => false },
       largestWriteBytes: () => 10_000_000,

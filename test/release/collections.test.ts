@@ -1,4 +1,7 @@
-/** A consumer group that an earlier release has stored keeps its pending entries through a rolling upgrade, whichever node runs a command. */
+/**
+ * Collections and consumer groups that an earlier release has stored stay whole through a rolling upgrade, whichever
+ * node runs a command. Afterwards that release's `kv dump` still reads them.
+ */
 import { describe, expect, test } from 'vitest';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { SHAPES } from '../redis-clients/redis-cluster.js';
@@ -25,9 +28,45 @@ const idsIn = (reply: Decoded): string[] =>
     .map(String)
     .filter((each) => /^\d+-1$/.test(each));
 
+/** A list, a hash, and a large and a small sorted set, which all grow and lose elements at both ends. */
+class Collections {
+  private elements: string[] = [];
+  private next = 0;
+
+  async change(scene: ReleaseScene): Promise<void> {
+    const added = Array.from({ length: 200 }, () => `${1e12 + this.next++}`);
+    const all = [...this.elements, ...added];
+    const pairs = added.map((each) => `${each} ${each}`);
+    this.elements = all.slice(1, -10);
+    const gone = [all[0], ...all.slice(-10)].join(' ');
+    await ask(scene, 'n1', `RPUSH list ${added.join(' ')}`, 'LPOP list', 'RPOP list 10');
+    await ask(scene, 'n2', `HSET hash ${pairs.join(' ')}`, `HDEL hash ${gone}`);
+    await ask(scene, 'n3', `ZADD large ${pairs.join(' ')}`, `ZREM large ${gone}`, `ZADD small ${this.next} last`);
+    for (const id of scene.founders) {
+      expect(await ask(scene, id, 'LRANGE list 0 -1')).toEqual(this.elements);
+      expect(await ask(scene, id, 'ZRANGE large 0 -1')).toEqual(this.elements);
+      expect(await ask(scene, id, `HMGET hash ${this.elements.join(' ')}`)).toEqual(this.elements);
+      expect(await ask(scene, id, 'ZSCORE small last')).toBe(`${this.next}`);
+    }
+  }
+
+  async expectInDump(scene: ReleaseScene): Promise<void> {
+    const { stdout, stderr } = await scene.cli(['kv', 'dump']);
+    const { elements } = this;
+    const byName = Object.fromEntries(elements.map((each) => [each, each]));
+    const records = stdout
+      .trim()
+      .split('\n')
+      .map((line): unknown => JSON.parse(line));
+    for (const record of [{ list: elements }, { hash: byName }, { zset: byName }, { zset: { last: `${this.next}` } }])
+      expect(records, stderr).toContainEqual(expect.objectContaining(record));
+  }
+}
+
 async function upgrade(scene: ReleaseScene): Promise<void> {
   await scene.startAll();
   await scene.untilWhole();
+  const collections = new Collections();
   let lastId = 0;
   const expected = new Map<string, readonly string[]>();
   /** A new consumer reads new entries and acknowledges the first. Then every node must know the pending entries of every consumer. */
@@ -49,6 +88,7 @@ async function upgrade(scene: ReleaseScene): Promise<void> {
   for (const key of STREAMS) expect(await ask(scene, 'n1', `XGROUP CREATE ${key} g 0 MKSTREAM`)).toBe('OK');
   for (const id of scene.founders) {
     await consume();
+    await collections.change(scene);
     await scene.replace(id, 'this build');
     await scene.untilWhole();
   }
@@ -57,6 +97,10 @@ async function upgrade(scene: ReleaseScene): Promise<void> {
     async () => (await scene.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION,
   );
   await consume();
+  await collections.change(scene);
+  await collections.expectInDump(scene);
+  scene.commandsOf = 'old release';
+  await collections.expectInDump(scene);
 
   const all = [...expected.values()].flat();
   for (const key of STREAMS) {
