@@ -14,10 +14,13 @@ import { isAtLeast, RELEASES } from './releases.js';
 const STREAMS = ['a', 'b', 'c', 'd'];
 const ENTRIES_PER_READ = 60;
 
+/** Returns the last reply. The commands are not pipelined, because release 0.3.0 may reorder them. */
 async function ask(scene: ReleaseScene, id: string, ...commands: readonly string[]): Promise<Decoded> {
   const socket = await RedisSocket.open(scene.planOf(id).redis);
   try {
-    return await lastReply(socket, ...commands);
+    let reply: Decoded = null;
+    for (const command of commands) reply = await lastReply(socket, command);
+    return reply;
   } finally {
     socket.close();
   }
