@@ -59,6 +59,7 @@ export const CLUSTER_VERSIONS = [
     switchesOn:
       'small records for large collections, compact sorted sets, and pushes and pops that write only the head of a list',
   },
+  { version: 9, release: '0.4.0', switchesOn: 'collection elements of up to 16 MiB' },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {
