@@ -18,6 +18,7 @@ import { LIMITS } from '../base/limits.js';
 import type { ShardCounts } from '../cluster/placement/shard-counts.js';
 import type { SlabPool } from '../store/segments/slab-pool.js';
 import { type MemoryRules } from '../store/reclaim/memory-cap.js';
+import { DeadByteBudget } from './dead-byte-budget.js';
 import type { KeptSums } from './kept-sums.js';
 import {
   isEnough,
@@ -81,6 +82,7 @@ export class NodeMemory {
   readonly entryBuffers: BufferPool;
   readonly rules: MemoryRules;
   readonly isLimited: boolean;
+  readonly deadBytes = new DeadByteBudget();
   private shape: NodeShape;
   /** Derived from the memory limit and the node's shard positions. */
   private share: Share;

@@ -157,6 +157,12 @@ export class PrimaryMemory implements SharedMemory {
     return this.denied;
   }
 
+  /** Reports that the partition is being written to, and returns its share of the node's allowance of dead bytes. */
+  claimDeadBytes(nowMs: number): number {
+    const { deadBytes, rules } = this.deps.memory;
+    return deadBytes.claim(this, nowMs, rules.maxBytes);
+  }
+
   // ------------------------------------------------------------------ SharedMemory
 
   get isTight(): boolean {

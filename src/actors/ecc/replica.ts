@@ -75,6 +75,8 @@ export interface PartitionMemory {
   readonly mayBeCalledOn: boolean;
   /** Reports whether this partition was able to free memory for that member. */
   onHelped(hasGained: boolean): void;
+  /** Reports that the partition is being written to, and returns its share of the node's allowance of dead bytes. */
+  claimDeadBytes(nowMs: number): number;
   /** Returns whether every member has reported its memory state since `sinceMs`. */
   isKnownSince(sinceMs: number): boolean;
   /**

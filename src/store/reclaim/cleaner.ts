@@ -32,13 +32,10 @@ const DENSE = 0.88;
 const DENSE_WHILE_BUSY = 0.85;
 /** The target live share in ecc mode once writes have paused. */
 const DENSE_AT_REST = 0.93;
-/** A small store may be this sparse while there are writes, which halves its moves and costs little memory. */
-const SMALL_STORE_DENSE = 0.75;
-/**
- * The minimum and maximum dead bytes of a small store, in units of the largest segment. With less, it would move a
- * record for each write.
- */
-const SMALL_STORE_DEAD_SEGMENTS = { least: 3 / 16, most: 2 };
+/** A store may be this sparse while there are writes, within `toleratedDeadBytes`. It then moves hardly anything. */
+const SPARSEST = 0.5;
+/** The dead bytes that any store may have, in units of the largest segment. With less, each write would move a record. */
+const LEAST_DEAD_SEGMENTS = 3 / 16;
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
 const GAP_SHARE = 1 / 64;
 /**
@@ -53,6 +50,8 @@ const MOVE_COST_BYTES = 32;
 const RELEASE_COST = 1 / 4;
 
 export class Cleaner {
+  /** In ecc mode, this store's share of its node's allowance (replication/dead-byte-budget.ts). */
+  toleratedDeadBytes = 0;
   private readonly store: PartitionStore;
   private readonly commands: LocationCommands;
   private readonly cap: MemoryCap;
@@ -235,9 +234,13 @@ export class Cleaner {
   private get isWantedNow(): boolean {
     if (!this.finishesAtRest) return this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
-    // The cap last: it has to ask all groups of the node.
-    if (writtenBytes - liveBytes > deadBytesWhileBusy(writtenBytes, layout.largestBytes) || this.cap.isTight)
-      return true;
+    const mostDeadBytes = Math.max(
+      LEAST_DEAD_SEGMENTS * layout.largestBytes,
+      Math.min(writtenBytes * (1 - SPARSEST), this.toleratedDeadBytes),
+      writtenBytes * (1 - DENSE_WHILE_BUSY),
+    );
+    // The cap is checked last, because it has to ask all groups of the node.
+    if (writtenBytes - liveBytes > mostDeadBytes || this.cap.isTight) return true;
     return this.isSparserThan(DENSE) && !this.cap.isAmple;
   }
 
@@ -362,10 +365,4 @@ export class Cleaner {
 
 function deadShare({ liveBytes, length }: Segment): number {
   return 1 - liveBytes / length;
-}
-
-function deadBytesWhileBusy(writtenBytes: number, segmentBytes: number): number {
-  const { least, most } = SMALL_STORE_DEAD_SEGMENTS;
-  const ofSmallStore = Math.min(writtenBytes * (1 - SMALL_STORE_DENSE), most * segmentBytes);
-  return Math.max(least * segmentBytes, ofSmallStore, writtenBytes * (1 - DENSE_WHILE_BUSY));
 }

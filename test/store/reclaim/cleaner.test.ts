@@ -42,3 +42,16 @@ it('a large store keeps its dead bytes within a fifth of the live ones under end
   while (store.cleaner.stepInOne(100_000));
   expect(deadBytes(store) / liveBytes).toBeLessThan(0.08);
 });
+
+it('a store moves far less within its allowance of dead bytes, and is never much more than half dead', () => {
+  const [keys, value] = [3_000, patterned(1_024, 0)];
+  const [without, within] = [0, 16 * 1024 ** 2].map((toleratedDeadBytes) => {
+    const store = smallStore({ layout: STANDARD_LAYOUT, cleansAtRest: true });
+    store.cleaner.toleratedDeadBytes = toleratedDeadBytes;
+    const prng = new Prng(1);
+    for (let i = 0; i < 6 * keys; i++) store.set(bytes(`key-${i < keys ? i : prng.below(keys)}`), value, i, 0);
+    expect(deadBytes(store) / store.partition.table.liveBytes).toBeLessThan(1.1);
+    return store.cleaner.movedBytes;
+  });
+  expect(within).toBeLessThan((without ?? 0) / 5);
+});

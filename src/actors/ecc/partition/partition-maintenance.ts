@@ -83,7 +83,7 @@ export class PartitionMaintenance {
     this.reportFreedMemory();
     this.elsewhere.step();
     this.repack();
-    if (this.rest.isDue) this.rest.onShrunk(this.deps.change(() => this.rest.shrink()).index);
+    if (this.rest.poll()) this.rest.onShrunk(this.deps.change(() => this.rest.shrink()).index);
     const { store } = this.deps.primary;
     this.compaction.step();
     if (store.owesCleaning) this.deps.change(() => store.catchUp(STEP_BYTES));
@@ -178,13 +178,14 @@ class ShrinkAtRest {
     this.scheduler = scheduler;
   }
 
-  /** Whether it is time to call `shrink`. Must be polled frequently. */
-  get isDue(): boolean {
-    const { lastIndex, memory } = this.primary;
+  /** Notes whether the partition is being written to, and returns whether to call `shrink`. Call it often. */
+  poll(): boolean {
+    const { lastIndex, memory, store } = this.primary;
     const nowMs = this.scheduler.nowMs();
     if (lastIndex !== this.lastIndex) {
       this.lastIndex = lastIndex;
       this.restsSinceMs = nowMs;
+      store.cleaner.toleratedDeadBytes = memory.claimDeadBytes(nowMs);
     }
     return nowMs - this.restsSinceMs >= REST_MS && !memory.isReleasing;
   }

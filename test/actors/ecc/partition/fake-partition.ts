@@ -22,6 +22,7 @@ export class FakePartition implements LedPartition {
     deniedBytes: 0,
     consumerReserveBytes: 0,
     isCalledOn: false,
+    claimDeadBytes: () => 0,
     mayBeCalledOn: false,
     onHelped: (): void => undefined,
     heardAtMs: -Infinity,
