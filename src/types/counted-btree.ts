@@ -15,9 +15,10 @@ import { ByteReader } from '../base/byte-reader.js';
 import { bytesEqual, EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { Paced } from '../base/paced.js';
+import { PackedStrings } from '../base/packed-strings.js';
 import { PAGE_FIELD, ROOT_FIELD } from '../store/hashes/bucket-tables.js';
 import type { Fields } from '../store/keyspace.js';
-import { encodeChild, Page, shortestSeparator, withNumbers } from './page.js';
+import { encodeChild, Page, shortestSeparator, withNumber } from './page.js';
 import { type TreeForm, TreeRoot } from './tree-root.js';
 
 export interface OrderedOptions {
@@ -113,25 +114,34 @@ export class CountedBTree {
   /** Returns the elements from rank `from` up to but excluding `to`, each without its first `skippedBytes`. */
   *slice(from: number, to: number, skippedBytes = 0): Paced<Uint8Array[]> {
     const found: Uint8Array[] = [];
+    for (let place = Math.max(0, from); ;) {
+      const piece = new PackedStrings(skippedBytes);
+      const isComplete = this.collect(place, to, piece);
+      piece.toViews(found);
+      if (isComplete) return found;
+      place += piece.count;
+      yield;
+    }
+  }
+
+  /** Appends a range of elements to `found`. Returns false if it has stopped early, because a pause is due. */
+  collect(from: number, to: number, found: PackedStrings): boolean {
     const end = Math.min(to, this.count);
-    for (let place = Math.max(0, from), bytes = 0; place < end;) {
+    for (let place = Math.max(0, from); place < end;) {
       const path: Step[] = [];
       let { page, index } = this.descend(place, path);
       const above = path.at(-1);
       for (let next = (above?.index ?? 0) + 1; ; next++) {
         const count = Math.min(page.length - index, end - place);
-        page.collect(index, index + count, skippedBytes, found);
+        page.collect(index, index + count, found);
         place += count;
-        bytes += page.bytes.length;
-        if (place === end || above === undefined || next === above.page.length || bytes >= BYTES_A_PIECE) break;
+        if (place === end || found.bytes >= BYTES_A_PIECE) return place === end;
+        if (above === undefined || next === above.page.length) break;
         page = this.child(above.page, next, 0);
         index = 0;
       }
-      if (place === end || bytes < BYTES_A_PIECE) continue;
-      bytes = 0;
-      yield;
     }
-    return found;
+    return true;
   }
 
   /**
@@ -169,6 +179,15 @@ export class CountedBTree {
     this.discardFromPage(place, 1);
   }
 
+  /** Removes and returns the element at a rank, which must exist. */
+  takeAt(place: number): Uint8Array {
+    const path: Step[] = [];
+    const leaf = this.descend(place, path);
+    const element = leaf.page.element(leaf.index);
+    this.discardAt(path, leaf, place, 1);
+    return element;
+  }
+
   /** Removes a range of elements and returns them. */
   *remove(from: number, to: number): Paced<Uint8Array[]> {
     const removed = yield* this.slice(from, to);
@@ -194,12 +213,12 @@ export class CountedBTree {
       if (page === undefined) return this.store.delete(PAGE_FIELD + number);
       page.implied = Math.min(page.implied, page.length - 1);
       page.hasPopped = false;
-      this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : withNumbers([page.implied], page.bytes));
+      this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : withNumber(page.implied, page.view));
     });
     this.changed = undefined;
     this.isRootChanged = false;
     if (this.count === 0) this.store.delete(ROOT_FIELD);
-    else this.store.set(ROOT_FIELD, this.header.encode(this.root.bytes));
+    else this.store.set(ROOT_FIELD, this.header.encode(this.root.view));
   }
 
   /** @param number 0 for the root, which is written with every change. */
@@ -286,7 +305,7 @@ export class CountedBTree {
     const { page, number, index } = leaf;
     this.addToCounts(path, 1);
     const isAtEnd = index === page.length || (index === 0 && this.keyBytes === 0);
-    const isFull = !this.fits(page.length + 1, page.bytes.length + 1 + element.length, 0);
+    const isFull = !this.fits(page.length + 1, page.sizeBytes + 1 + element.length, 0);
     const above = isAtEnd && isFull ? path.pop() : undefined;
     if (above === undefined) {
       page.splice(index, 0, element);
@@ -322,9 +341,8 @@ export class CountedBTree {
    */
   private split(path: Step[], page: Page, at: number, level: number): void {
     let above = path.pop();
-    const { length, bytes } = page;
-    if (above === undefined ? this.fitsRoot(length, bytes.length, level) : this.fits(length, bytes.length, level))
-      return;
+    const { length, sizeBytes } = page;
+    if (above === undefined ? this.fitsRoot(length, sizeBytes, level) : this.fits(length, sizeBytes, level)) return;
     // Insertions at an end fill their pages.
     const isEven = (above === undefined && level > 0) || (at > 0 && at < length - 1);
     if (above === undefined) {
@@ -333,7 +351,7 @@ export class CountedBTree {
       this.header.height++;
       above = { page: this.root, number: 0, index: 0 };
     }
-    const isOversized = bytes.length > 2 * this.pageBytes && length > FEW_ITEMS + 1;
+    const isOversized = sizeBytes > 2 * this.pageBytes && length > FEW_ITEMS + 1;
     const halves = isOversized
       ? [page]
       : [page, page.cut(isEven ? Math.min(page.middle, length - 1) : Math.max(1, at))];
@@ -373,12 +391,15 @@ export class CountedBTree {
   /** Removes up to `most` elements from rank `from` on, as far as they are on one page, and returns their number. */
   private discardFromPage(from: number, most: number): number {
     const path: Step[] = [];
-    const { page, number, index } = this.descend(from, path, most);
+    return this.discardAt(path, this.descend(from, path, most), from, most);
+  }
+
+  private discardAt(path: readonly Step[], { page, number, index }: Step, from: number, most: number): number {
     const above = path.at(-1);
     const gone = Math.min(most, (above?.page.countAt(above.index) ?? this.count) - index);
     const isAtEnd = from === 0 || from + gone === this.count;
     // The memory of large elements is freed at once.
-    const isLazy = isAtEnd && this.form === 'deque' && page.bytes.length <= FEW_ITEMS * this.pageBytes;
+    const isLazy = isAtEnd && this.form === 'deque' && page.sizeBytes <= FEW_ITEMS * this.pageBytes;
     if (page.length > 0) page.splice(index, gone);
     this.addToCounts(path, -gone);
     if (isLazy && page.length > 0) this.notePopped(page, number, from === 0);
@@ -415,7 +436,7 @@ export class CountedBTree {
           parent.setFirst(index, this.firstOf(page, level));
           this.markChanged(number, level + 1);
         }
-        if (page.bytes.length < this.pageBytes / 3 && length > 1) this.join(step, level);
+        if (page.sizeBytes < this.pageBytes / 3 && length > 1) this.join(step, level);
       }
       if (parent.length === length && !hasNewFirst) break;
       page = parent;
@@ -434,7 +455,7 @@ export class CountedBTree {
     const { page: parent } = step;
     const left = Math.max(0, step.index - 1);
     const [page, next] = [this.child(parent, left, level), this.child(parent, left + 1, level)];
-    const bytes = page.bytes.length + next.bytes.length;
+    const bytes = page.sizeBytes + next.sizeBytes;
     const becomesRoot = parent === this.root && parent.length === 2 && level > 0;
     if (bytes > this.pageBytes || (becomesRoot && !this.fitsRoot(page.length + next.length, 2 * bytes, level))) return;
     // The separator of a first child is not maintained.

@@ -4,6 +4,7 @@
  */
 import { EMPTY_BYTES } from '../base/bytes.js';
 import { announced, ITEMS_A_PIECE, type Paced } from '../base/paced.js';
+import { PackedStrings } from '../base/packed-strings.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES, type OrderedOptions, SEQUENCE_PAGE_BYTES } from './counted-btree.js';
 import { Page } from './page.js';
@@ -79,9 +80,23 @@ export class List implements OpenCollection {
   private *read(from: number, to: number): Paced<Uint8Array[]> {
     const { tree, treeStart } = this;
     const found = yield* tree.slice(from - treeStart, to - treeStart);
-    const buffered: Uint8Array[] = [];
-    tree.header.buffer?.collect(this.inBuffer(from), this.inBuffer(to), 0, buffered);
-    return buffered.length === 0 ? found : treeStart > 0 ? buffered.concat(found) : found.concat(buffered);
+    const buffered = new PackedStrings();
+    this.collectBuffered(from, to, buffered);
+    return treeStart > 0 && buffered.count > 0 ? buffered.toViews().concat(found) : buffered.toViews(found);
+  }
+
+  /** Works like `slice` for a range that needs no pause, and otherwise returns undefined. */
+  tryPacked(from: number, to: number): PackedStrings | undefined {
+    const { tree, treeStart } = this;
+    const found = new PackedStrings();
+    if (treeStart > 0) this.collectBuffered(from, to, found);
+    if (to - from > ITEMS_A_PIECE || !tree.collect(from - treeStart, to - treeStart, found)) return undefined;
+    if (treeStart === 0) this.collectBuffered(from, to, found);
+    return found;
+  }
+
+  private collectBuffered(from: number, to: number, found: PackedStrings): void {
+    this.tree.header.buffer?.collect(this.inBuffer(from), this.inBuffer(to), found);
   }
 
   insert(index: number, element: Uint8Array): void {
@@ -94,7 +109,7 @@ export class List implements OpenCollection {
     const { header } = tree;
     const isLeft = end === 'left';
     if (header.isBufferLeft !== isLeft) this.flush();
-    if (tree.form === 'deque' && (header.buffer?.bytes.length ?? 0) + element.length < BUFFER_BYTES) {
+    if (tree.form === 'deque' && (header.buffer?.sizeBytes ?? 0) + element.length < BUFFER_BYTES) {
       header.buffer ??= new Page(EMPTY_BYTES);
       header.buffer.splice(isLeft ? 0 : header.buffer.length, 0, element);
       header.isBufferLeft = isLeft;
@@ -139,6 +154,8 @@ export class List implements OpenCollection {
   /** Removes and returns the element at one end, or undefined if the list is empty. */
   pop(end: End): Uint8Array | undefined {
     const index = end === 'left' ? 0 : this.length - 1;
+    const place = index - this.treeStart;
+    if (place >= 0 && place < this.tree.count) return this.tree.takeAt(place);
     const element = this.at(index);
     if (element !== undefined) this.removeAt(index);
     return element;

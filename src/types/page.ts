@@ -7,6 +7,7 @@
  *   child := count(4 bytes, little-endian) number(varint) first          `first`: its separator (tree-root.ts)
  */
 import { ByteSlab } from '../base/bytes.js';
+import type { PackedStrings } from '../base/packed-strings.js';
 
 const COUNT_BYTES = 4;
 /** The allocator for pages, which live only for one command. */
@@ -24,6 +25,9 @@ export class Page {
   private isOwn = false;
   /** The offset of each item, including its length prefix, followed by the end of the last item. */
   private starts: number[];
+  /** What has been added to the count of one child but is not in `content` yet. Most branches are never written. */
+  private pendingIndex = 0;
+  private pendingCount = 0;
 
   /** @param bytes The encoded page, which is borrowed and never modified. */
   constructor(bytes: Uint8Array) {
@@ -31,9 +35,28 @@ export class Page {
     this.starts = startsIn(bytes);
   }
 
-  /** The encoded page. For a branch, the bytes are borrowed until the next change. */
+  /** The encoded page, in memory of its own. For a branch, the bytes are borrowed until the next change. */
   get bytes(): Uint8Array {
+    if (!this.isOwn) {
+      const copy = SLAB.take(this.content.length);
+      copy.set(this.content);
+      this.content = copy;
+      this.isOwn = true;
+    }
+    if (this.pendingCount !== 0) {
+      writeCount(this.content, this.itemAt(this.pendingIndex), this.countAt(this.pendingIndex));
+      this.pendingCount = 0;
+    }
     return this.content;
+  }
+
+  /** Works like `bytes`, but may return the borrowed bytes that the page was made from. */
+  get view(): Uint8Array {
+    return this.pendingCount === 0 ? this.content : this.bytes;
+  }
+
+  get sizeBytes(): number {
+    return this.content.length;
   }
 
   get length(): number {
@@ -45,15 +68,9 @@ export class Page {
     return this.content.subarray(this.itemAt(index), this.startOf(index + 1));
   }
 
-  /** Appends views of the elements from `from` up to but excluding `to`, each without its first `skippedBytes`. */
-  collect(from: number, to: number, skippedBytes: number, found: Uint8Array[]): void {
-    const { content, starts } = this;
-    // The constructor is faster than `subarray`, which looks up the species and the buffer each time.
-    const { buffer, byteOffset } = content;
-    for (let i = from; i < to; i++) {
-      const start = behindNumber(content, starts[i] ?? 0) + skippedBytes;
-      found.push(new Uint8Array(buffer, byteOffset + start, (starts[i + 1] ?? 0) - start));
-    }
+  /** Appends the elements from `from` up to but excluding `to`. */
+  collect(from: number, to: number, found: PackedStrings): void {
+    found.add(this.content, this.startOf(from), this.startOf(to), to - from);
   }
 
   /** Returns whether the element at `index` has these bytes. */
@@ -75,13 +92,9 @@ export class Page {
   countAt(index: number): number {
     const { content } = this;
     const at = this.itemAt(index);
-    return (
-      ((content[at] ?? 0) |
-        ((content[at + 1] ?? 0) << 8) |
-        ((content[at + 2] ?? 0) << 16) |
-        ((content[at + 3] ?? 0) << 24)) >>>
-      0
-    );
+    const low = (content[at] ?? 0) | ((content[at + 1] ?? 0) << 8);
+    const stored = low | ((content[at + 2] ?? 0) << 16) | ((content[at + 3] ?? 0) << 24);
+    return (stored + (index === this.pendingIndex ? this.pendingCount : 0)) >>> 0;
   }
 
   /** Returns the number of elements below the children before `index`. */
@@ -92,12 +105,9 @@ export class Page {
   }
 
   addToCount(index: number, more: number): void {
-    if (more === 0) return;
-    if (!this.isOwn) {
-      this.content = withNumbers([], this.content);
-      this.isOwn = true;
-    }
-    writeCount(this.content, this.itemAt(index), this.countAt(index) + more);
+    if (index !== this.pendingIndex) this.content = this.view;
+    this.pendingIndex = index;
+    this.pendingCount += more;
   }
 
   numberAt(index: number): number {
@@ -131,30 +141,35 @@ export class Page {
 
   /** Replaces `count` items with a copy of `item`. */
   splice(index: number, count: number, item?: Uint8Array): void {
-    const { content, starts } = this;
-    const [from, to] = [this.startOf(index), this.startOf(index + count)];
+    const { view, starts } = this;
+    const from = this.startOf(index);
+    const to = this.startOf(index + count);
     const growth = (item === undefined ? 0 : numberBytes(item.length) + item.length) - (to - from);
-    const bytes = SLAB.take(content.length + growth);
-    if (from > 0) bytes.set(from === content.length ? content : content.subarray(0, from));
-    if (item !== undefined) bytes.set(item, writeNumber(bytes, from, item.length));
-    if (to < content.length) bytes.set(content.subarray(to), to + growth);
+    if (item === undefined && to === view.length) this.content = view.subarray(0, from);
+    else if (item === undefined && from === 0) this.content = view.subarray(to);
+    else {
+      const bytes = SLAB.take(view.length + growth);
+      if (from > 0) bytes.set(from === view.length ? view : view.subarray(0, from));
+      if (item !== undefined) bytes.set(item, writeNumber(bytes, from, item.length));
+      if (to < view.length) bytes.set(to === 0 ? view : view.subarray(to), to + growth);
+      this.content = bytes;
+      this.isOwn = true;
+    }
     for (let i = index + count; i < starts.length; i++) starts[i] = (starts[i] ?? 0) + growth;
     if (item === undefined) starts.splice(index, count);
     else starts.splice(index, count, from);
-    this.content = bytes;
-    this.isOwn = true;
   }
 
   /** Splits off the items from `index` on into a new page. */
   cut(index: number): Page {
-    const upper = new Page(this.content.subarray(this.startOf(index)));
+    const upper = new Page(this.view.subarray(this.startOf(index)));
     this.splice(index, this.length - index);
     return upper;
   }
 
-  append({ content }: Page): void {
+  append({ view: content }: Page): void {
     const bytes = SLAB.take(this.content.length + content.length);
-    bytes.set(this.content);
+    bytes.set(this.view);
     bytes.set(content, this.content.length);
     this.content = bytes;
     this.starts = startsIn(bytes);
@@ -210,13 +225,10 @@ export function shortestSeparator(lower: Uint8Array, upper: Uint8Array): Uint8Ar
   return upper.subarray(0, shared + 1);
 }
 
-/** Returns the given varints followed by a copy of `rest`. */
-export function withNumbers(numbers: readonly number[], rest: Uint8Array): Uint8Array {
-  const bytes = SLAB.take(numbers.reduce((sum, number) => sum + numberBytes(number), rest.length));
-  bytes.set(
-    rest,
-    numbers.reduce((at, number) => writeNumber(bytes, at, number), 0),
-  );
+/** Returns a varint followed by a copy of `rest`. */
+export function withNumber(number: number, rest: Uint8Array): Uint8Array {
+  const bytes = SLAB.take(numberBytes(number) + rest.length);
+  bytes.set(rest, writeNumber(bytes, 0, number));
   return bytes;
 }
 

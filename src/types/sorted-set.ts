@@ -10,6 +10,7 @@
  */
 import { bytesEqual, fromLatin1, toLatin1 } from '../base/bytes.js';
 import { announced, finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
+import { PackedStrings } from '../base/packed-strings.js';
 import type { Field } from '../store/hashes/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES } from './counted-btree.js';
@@ -146,6 +147,12 @@ export class SortedSet implements OpenCollection {
   /** Works like `slice`, without the scores. */
   members(from: number, to: number): Paced<Uint8Array[]> {
     return announced(Math.min(to, this.count) - from, this.tree.slice(from, to, SCORE_BYTES));
+  }
+
+  /** Works like `members` for a range that needs no pause, and otherwise returns undefined. */
+  tryPacked(from: number, to: number): PackedStrings | undefined {
+    const found = new PackedStrings(SCORE_BYTES);
+    return to - from <= ITEMS_A_PIECE && this.tree.collect(from, to, found) ? found : undefined;
   }
 
   rankOf(scored: ScoredMember): number {

@@ -71,7 +71,7 @@ export class TreeRoot {
   }
 
   encode(page: Uint8Array): Uint8Array {
-    const buffered = this.buffer?.bytes ?? EMPTY_BYTES;
+    const buffered = this.buffer?.view ?? EMPTY_BYTES;
     const writer = new ByteWriter(SLAB.take(MOST_HEADER_BYTES + buffered.length + page.length)).varint(this.count);
     writer.uint8(FORMS.indexOf(this.form) * HEIGHTS + this.height).varint(this.nextNumber);
     if (this.form === 'deque') {

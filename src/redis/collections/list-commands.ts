@@ -96,7 +96,8 @@ const range: Handler = ({ keyspace }, args) => {
   const [start, stop] = [integer(arg(args, 1)), integer(arg(args, 2))];
   const list = List.open(keyspace, arg(args, 0));
   const [from, to] = rangeIn(list.length, start, stop);
-  return list.slice(from, to);
+  const strings = list.tryPacked(from, to);
+  return strings === undefined ? list.slice(from, to) : { type: 'packed', strings };
 };
 
 function* trim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {

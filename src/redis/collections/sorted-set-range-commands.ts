@@ -5,23 +5,37 @@ import { arg, type Command, type CommandFlag, type CommandRow, toCommand } from 
 import { clearDestination, type CommandContext, type Handler } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
 import { scoredPair } from './sorted-set-commands.js';
-import { type RangeForm, type RangeKind, rangeOf, rangeQuery, ranksIn, sizeOf } from './sorted-set-ranges.js';
+import {
+  type RangeForm,
+  type RangeKind,
+  rangeOf,
+  type RangeQuery,
+  rangeQuery,
+  ranksIn,
+  sizeOf,
+} from './sorted-set-ranges.js';
 import { removingRange } from './sorted-set-removal.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 
-const range = (form: RangeForm): Handler =>
-  function* ({ keyspace }, args) {
+const range =
+  (form: RangeForm): Handler =>
+  ({ keyspace }, args) => {
     const query = rangeQuery(args.slice(1), form);
     const set = SortedSet.open(keyspace, arg(args, 0));
     const [from, to] = ranksIn(set, query);
-    if (!query.withScores) {
-      const members = yield* set.members(from, to);
-      return query.isReversed ? members.reverse() : members;
-    }
-    const scored = yield* set.slice(from, to);
-    return yield* membersReply(query.isReversed ? scored.reverse() : scored, true);
+    const strings = query.withScores || query.isReversed ? undefined : set.tryPacked(from, to);
+    return strings === undefined ? rangeReply(set, from, to, query) : { type: 'packed', strings };
   };
+
+function* rangeReply(set: SortedSet, from: number, to: number, query: RangeQuery): Paced<Reply> {
+  if (!query.withScores) {
+    const members = yield* set.members(from, to);
+    return query.isReversed ? members.reverse() : members;
+  }
+  const scored = yield* set.slice(from, to);
+  return yield* membersReply(query.isReversed ? scored.reverse() : scored, true);
+}
 
 const count =
   (kind: RangeKind): Handler =>

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { assertNever } from '../../base/assert.js';
+import type { PackedStrings } from '../../base/packed-strings.js';
 import type { PinnedValue } from '../../store/requests.js';
 import { doubleText } from './doubles.js';
 
@@ -27,6 +28,8 @@ export type Reply =
   /** An array of two-element arrays, flattened in RESP2. */
   | { readonly type: 'pairs'; readonly entries: readonly (readonly [Reply, Reply])[] }
   | { readonly type: 'set'; readonly items: readonly Reply[] }
+  /** An array of bulk strings. */
+  | { readonly type: 'packed'; readonly strings: PackedStrings }
   /** An out-of-band message, or the confirmation that such messages will follow. Sent as an array in RESP2. */
   | { readonly type: 'push'; readonly items: readonly Reply[] }
   /** Several consecutive replies, as if each had its own request. */
@@ -97,7 +100,7 @@ export interface ReplySink {
   /** Writes bytes and keeps a reference to them, so they must not change afterwards. */
   bytes(bytes: Uint8Array): void;
   /** Writes a bulk string, and keeps a reference to its bytes as `bytes` does. */
-  bulk(bytes: Uint8Array): void;
+  bulk(bytes: Uint8Array, from?: number, to?: number): void;
   pinned(value: PinnedValue): void;
 }
 
@@ -129,6 +132,9 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
       return writeItems(sink, '*', protocol === 3 ? reply.entries : reply.entries.flat(), protocol);
     case 'set':
       return writeItems(sink, protocol === 3 ? '~' : '*', reply.items, protocol);
+    case 'packed':
+      sink.text(`*${reply.strings.count}\r\n`);
+      return reply.strings.writeTo(sink);
     case 'push':
       return writeItems(sink, protocol === 3 ? '>' : '*', reply.items, protocol);
     case 'several':
@@ -185,9 +191,9 @@ class BlockSink implements ReplySink {
     this.at += bytes.length;
   }
 
-  bulk(bytes: Uint8Array): void {
-    this.reserve(bytes.length + MOST_FRAMING_BYTES);
-    this.at = writeBulkAt(this.block, this.at, bytes);
+  bulk(bytes: Uint8Array, from = 0, to = bytes.length): void {
+    this.reserve(to - from + MOST_FRAMING_BYTES);
+    this.at = writeBulkAt(this.block, this.at, bytes, from, to);
   }
 
   pinned({ parts }: PinnedValue): void {
@@ -239,10 +245,12 @@ export const MOST_FRAMING_BYTES = 16;
 const [DOLLAR, ZERO, CR, LF] = [0x24, 0x30, 0x0d, 0x0a];
 /** Up to this length, copying byte by byte is faster than a call to `set`. */
 const BYTEWISE_BYTES = 12;
+/** The same for a part of an array, for which `set` also needs a view. */
+const BYTEWISE_PART_BYTES = 48;
 
 /** Writes a bulk string, for which `target` must have space, and returns the offset after it. */
-export function writeBulkAt(target: Uint8Array, start: number, bytes: Uint8Array): number {
-  const { length } = bytes;
+export function writeBulkAt(target: Uint8Array, start: number, bytes: Uint8Array, from = 0, to = bytes.length): number {
+  const length = to - from;
   let at = start + 2;
   for (let rest = length; rest >= 10; rest = (rest / 10) | 0) at++;
   target[start] = DOLLAR;
@@ -250,8 +258,9 @@ export function writeBulkAt(target: Uint8Array, start: number, bytes: Uint8Array
     target[digit] = ZERO + (rest % 10);
   target[at++] = CR;
   target[at++] = LF;
-  if (length > BYTEWISE_BYTES) target.set(bytes, at);
-  else for (let i = 0; i < length; i++) target[at + i] = bytes[i] ?? 0;
+  if (length > BYTEWISE_BYTES && length === bytes.length) target.set(bytes, at);
+  else if (length > BYTEWISE_PART_BYTES) target.set(bytes.subarray(from, to), at);
+  else for (let i = 0; i < length; i++) target[at + i] = bytes[from + i] ?? 0;
   at += length;
   target[at++] = CR;
   target[at++] = LF;
@@ -291,6 +300,7 @@ export function replyBytes(reply: Reply | undefined): number {
     return reply.entries.reduce((sum, pair) => sum + replyBytes(pair), 0);
   if (reply.type === 'double') return DOUBLE_BYTES;
   if (reply.type === 'written') return reply.bytes.length;
+  if (reply.type === 'packed') return reply.strings.bytes;
   if (reply.type === 'set') return replyBytes(reply.items);
   if (reply.type === 'several') return replyBytes(reply.replies);
   if (reply.type === 'bulks' || reply.type === 'parts') {
@@ -343,10 +353,10 @@ export class ReplyBuffer implements ReplySink {
     this.at += bytes.length;
   }
 
-  bulk(bytes: Uint8Array): void {
-    if (bytes.length > COPIED_BYTES) return writeLine(this, `$${bytes.length}\r\n`, bytes);
-    this.reserve(bytes.length + MOST_FRAMING_BYTES);
-    const end = writeBulkAt(this.block, this.at, bytes);
+  bulk(bytes: Uint8Array, from = 0, to = bytes.length): void {
+    if (to - from > COPIED_BYTES) return writeLine(this, `$${to - from}\r\n`, bytes.subarray(from, to));
+    this.reserve(to - from + MOST_FRAMING_BYTES);
+    const end = writeBulkAt(this.block, this.at, bytes, from, to);
     this.totalBytes += end - this.at;
     this.at = end;
   }

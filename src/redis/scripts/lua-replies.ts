@@ -137,6 +137,8 @@ function composedValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, own: 
       for (const [key, value] of reply.entries) map.set(luaValue(key, own), luaValue(value, own));
       return LuaTable.of({ map });
     }
+    case 'packed':
+      return list(reply.strings.toViews());
     case 'pairs':
       return list(own === 2 ? reply.entries.flat() : reply.entries);
     case 'set': {

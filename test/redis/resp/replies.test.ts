@@ -15,7 +15,8 @@ function written(reply: Reply, protocol: Protocol): string {
   const sink: ReplySink = {
     text: (text) => void parts.push(Buffer.from(text, 'latin1')),
     bytes: (bytes) => void parts.push(bytes),
-    bulk: (bytes) => void parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')),
+    bulk: (bytes, from = 0, to = bytes.length) =>
+      void parts.push(Buffer.from(`$${to - from}\r\n`), bytes.subarray(from, to), Buffer.from('\r\n')),
     pinned: (value) => void parts.push(...value.parts),
   };
   writeReply(sink, reply, protocol);
