@@ -88,6 +88,11 @@ export class SimSnapshotFiles implements SnapshotFiles {
   }
 }
 
+/** Files never change, and the disk checks its snapshot after every write, so each checksum is computed once. */
+const checksums = new WeakMap<Uint8Array, number>();
+
 export function isWhole(bytes: Uint8Array | undefined, file: SnapshotFile): boolean {
-  return bytes !== undefined && bytes.length === file.bytes && crc32c(bytes) === file.checksum;
+  if (bytes?.length !== file.bytes) return false;
+  if (!checksums.has(bytes)) checksums.set(bytes, crc32c(bytes));
+  return checksums.get(bytes) === file.checksum;
 }

@@ -53,6 +53,11 @@ export class EccLife {
     return this.lease.isHeldFor(group);
   }
 
+  /** Takes note of the latest lease grant, as a read would. */
+  adoptGrant(): void {
+    this.lease.look();
+  }
+
   /** Whether the main thread has done anything since the last question. */
   takeTurns(): boolean {
     const { turns } = this.thread;

@@ -16,7 +16,9 @@ export class LeaseChecker {
   private readonly cluster: EccCluster;
   /** What each life serves, which only a turn of its main thread can change. */
   private readonly seen = new WeakMap<EccLife, Seen>();
-
+  /** The number of the last check in which a partition was served, by group and position. */
+  private readonly servedInCheck: number[][] = [];
+  private checks = 0;
   private readonly areReliable: boolean;
 
   /** @param areReliable clocks go on while a node does not; else a lease says nothing, and answers rest on something else */
@@ -26,7 +28,7 @@ export class LeaseChecker {
   }
 
   check(): void {
-    if (!this.areReliable) return;
+    if (!this.areReliable || !this.isAnyServedTwice()) return;
     const answers = new Map<string, EccLife>();
     for (const life of this.cluster.lives) {
       const served = this.servedBy(life);
@@ -40,6 +42,22 @@ export class LeaseChecker {
         answers.set(name, life);
       }
     }
+  }
+
+  /** Returns whether two nodes act as primary of one partition. Only then can their leases overlap. */
+  private isAnyServedTwice(): boolean {
+    const check = ++this.checks;
+    let isTwice = false;
+    for (const life of this.cluster.lives) {
+      const served = this.servedBy(life);
+      if (served.length > 0) life.adoptGrant();
+      for (const { group, position } of served) {
+        const ofGroup = (this.servedInCheck[group] ??= []);
+        isTwice ||= ofGroup[position] === check;
+        ofGroup[position] = check;
+      }
+    }
+    return isTwice;
   }
 
   private servedBy(life: EccLife): readonly PartitionSeen[] {
