@@ -5,7 +5,7 @@
 const pure = 'raft|erasure|compression|types|store|cluster|replication|recovery|compat/features|compat/cluster';
 /** They reach the world through ports only, so that the simulator runs them. */
 const inner = `base|${pure}|actors|service|reports|compat`;
-const outer = 'redis|grpc|http|links|lua|security|disk|threads|metrics|system';
+const outer = 'redis|grpc|http|links|net|lua|security|disk|threads|metrics|system';
 
 /** Everything that a module may import from src/, itself included. Pure modules name their pure neighbours one by one. */
 const mayImport = {
@@ -30,11 +30,12 @@ const mayImport = {
   threads: `${inner}|threads`,
   disk: `${inner}|disk`,
   security: `${inner}|security`,
-  links: `${inner}|links|security|system`,
-  grpc: `${inner}|grpc|links|security|system`,
-  http: `${inner}|http|links|security`,
-  redis: `${inner}|redis|lua|links|security`,
-  client: 'base|cluster|compression|store|service|grpc|links|security|system|client',
+  net: `${inner}|net|security|system`,
+  links: `${inner}|links|net|security|system`,
+  grpc: `${inner}|grpc|links|net|security|system`,
+  http: `${inner}|http|links|net|security`,
+  redis: `${inner}|redis|lua|links|net|security`,
+  client: 'base|cluster|compression|store|service|grpc|links|net|security|system|client',
   bench: 'base|cluster|compression|reports|grpc|http|security|system|client|bench',
   node: `${inner}|${outer}|node`,
   page: 'base|reports|bench|page',

@@ -11,7 +11,7 @@
  * of all clients (store/kv-decisions.ts). This client's own writes also separate earlier callers from later ones.
  */
 import { onAbort } from '../system/abort-listeners.js';
-import { abortError } from '../links/request-outcomes.js';
+import { abortError } from '../net/request-outcomes.js';
 import { clearTimeout, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';

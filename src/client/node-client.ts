@@ -9,7 +9,7 @@ import { dialClientLink } from '../links/forwarding/client-link.js';
 import { isSmall } from '../links/forwarding/kv-frames.js';
 import type { ClusterBond } from '../grpc/cluster-bond.js';
 import { SessionClient } from '../grpc/session/session-client.js';
-import { timeoutError } from '../links/request-outcomes.js';
+import { timeoutError } from '../net/request-outcomes.js';
 import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
 import type { Dialer } from '../security/dialer.js';
 import type { DcacheError } from '../base/errors.js';

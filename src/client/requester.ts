@@ -6,7 +6,7 @@
  */
 import { onAbort } from '../system/abort-listeners.js';
 import { SilentAddress } from '../grpc/channel.js';
-import { abortError } from '../links/request-outcomes.js';
+import { abortError } from '../net/request-outcomes.js';
 import { clearTimeout, nowMs, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';

@@ -9,7 +9,7 @@ import { experimental, Metadata, status } from '@grpc/grpc-js';
 import { setMaxListeners } from 'node:events';
 import { isIP } from 'node:net';
 import { parseAddress } from '../base/address.js';
-import { hostNames } from '../links/host-names.js';
+import { hostNames } from '../net/host-names.js';
 
 const SCHEME = 'dcache';
 /** The time that an established connection gets to close gracefully. */

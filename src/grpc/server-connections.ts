@@ -17,8 +17,8 @@ import { ServerCredentials, type Server } from '@grpc/grpc-js';
 import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
 import { UNAUTHENTICATED_IDENTITY, type Identity } from '../service/access.js';
-import { AcceptedSockets } from '../links/accepted-sockets.js';
-import { MARK } from '../links/data/frame.js';
+import { AcceptedSockets } from '../net/accepted-sockets.js';
+import { MARK } from '../net/frame.js';
 import { OPEN_PORT, type OnConnection, type PortGuard } from '../security/port-guard.js';
 import { widenConnectionWindows } from './session/session-server.js';
 

@@ -19,7 +19,7 @@ import {
 } from '../service/access.js';
 import type { Overview } from '../reports/status/overview.js';
 import type { KeyLookup } from '../reports/key-lookup.js';
-import { AcceptedSockets } from '../links/accepted-sockets.js';
+import { AcceptedSockets } from '../net/accepted-sockets.js';
 import { isOwnName, type Question, readQuestion, Refusal } from './http-question.js';
 import { pageFile } from './page-file.js';
 import { authContextWith } from '../security/basic-login.js';

@@ -11,7 +11,7 @@ import { ShardStore } from '../actors/shard-store.js';
 import { CodecPool } from '../threads/codec-pool/codec-pool.js';
 import { chooseKernel } from '../threads/codec-pool/xor-kernels.js';
 import { openDataLinks } from '../links/data/data-links.js';
-import type { LinkSelf } from '../links/data/handshake.js';
+import type { LinkSelf } from '../net/handshake.js';
 import { ForwardingServer } from '../links/forwarding/forwarding-server.js';
 import { LinkForwarder } from '../grpc/session/link-forwarder.js';
 import { protectsNodes } from '../security/node-security.js';

@@ -4,7 +4,7 @@
  */
 import { Client, credentials, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { openDataLinks } from '../../src/links/data/data-links.js';
-import { FRAME_HEADER_BYTES } from '../../src/links/data/frame.js';
+import { FRAME_HEADER_BYTES } from '../../src/net/frame.js';
 import { framesOf, messagesIn } from '../../src/links/data/message-frames.js';
 import { type Incarnation, type NodeId, isIncarnation, isNodeId } from '../../src/base/ids.js';
 import { LIMITS } from '../../src/base/limits.js';

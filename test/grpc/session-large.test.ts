@@ -4,7 +4,7 @@
  */
 import { openCursor } from '../../src/service/sealed-cursor.js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { ByteBudget } from '../../src/links/byte-budget.js';
+import { ByteBudget } from '../../src/net/byte-budget.js';
 import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { SessionUploads, LargeValueBudgets, type WholeUpload } from '../../src/grpc/session/session-uploads.js';
 import { DcacheError } from '../../src/base/errors.js';

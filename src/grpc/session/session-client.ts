@@ -23,7 +23,7 @@ import { largeValueOf, requestBytes, type KvReply, type KvRequest } from '../../
 import type { Topology } from '../../service/topology.js';
 import { FirstCluster, type ClusterBond } from '../cluster-bond.js';
 import { BatchPacer } from './batch-pacer.js';
-import type { ByteBudget } from '../../links/byte-budget.js';
+import type { ByteBudget } from '../../net/byte-budget.js';
 import { onAbort } from '../../system/abort-listeners.js';
 import { CLIENT_LINK_VERSION } from '../../links/forwarding/kv-frames.js';
 import { nowMs, setImmediate } from '../../system/real-timers.js';
@@ -42,7 +42,7 @@ import { writeRequest } from './kv-requests.js';
 import { QuietConnection } from './quiet-connection.js';
 import { serviceDefinition } from '../service-definition.js';
 import { SessionDownloads } from './session-downloads.js';
-import { abortError, brokenError, timeoutError } from '../../links/request-outcomes.js';
+import { abortError, brokenError, timeoutError } from '../../net/request-outcomes.js';
 import { fromGrpcError, REFUSED } from '../status.js';
 import { OutgoingValues } from './value-pieces.js';
 

@@ -6,7 +6,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvReply, KvRequest } from '../../store/requests.js';
-import type { ByteBudget } from '../../links/byte-budget.js';
+import type { ByteBudget } from '../../net/byte-budget.js';
 import type { WholeReply } from './kv-replies.js';
 import { joinReply } from './large-replies.js';
 import { IncomingValues } from './value-pieces.js';

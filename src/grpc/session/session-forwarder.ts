@@ -4,7 +4,7 @@ import type { Forwarder } from '../../actors/data/request-router.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
-import { ByteBudget } from '../../links/byte-budget.js';
+import { ByteBudget } from '../../net/byte-budget.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { bondTo, type ClusterBond } from '../cluster-bond.js';
 import { SessionClient } from './session-client.js';

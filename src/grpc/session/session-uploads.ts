@@ -7,7 +7,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvRequest } from '../../store/requests.js';
-import { ByteBudget } from '../../links/byte-budget.js';
+import { ByteBudget } from '../../net/byte-budget.js';
 import { IncomingValues } from './value-pieces.js';
 
 /** The node's memory budgets for incoming values (LIMITS.maxLargeBytesInFlight), shared by all its sessions. */

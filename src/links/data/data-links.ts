@@ -19,11 +19,11 @@ import { NEWEST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import { featuresOf } from '../../compat/features.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import { type DataMessage, isBulk } from '../../replication/messages.js';
-import { AcceptedSockets } from '../accepted-sockets.js';
+import { AcceptedSockets } from '../../net/accepted-sockets.js';
 import { type Security, UNPROTECTED } from '../../security/node-security.js';
 import type { PortGuard } from '../../security/port-guard.js';
-import { Connection } from './connection.js';
-import { type Frame, LinkFault } from './frame.js';
+import { Connection } from '../../net/connection.js';
+import { type Frame, LinkFault } from '../../net/frame.js';
 import {
   handshakeFrame,
   type HandshakeType,
@@ -34,7 +34,7 @@ import {
   refusalFrame,
   refuseHandshake,
   refuseVersion,
-} from './handshake.js';
+} from '../../net/handshake.js';
 import { InboundLink, type LinkDeps, type LinkTimings, type OnForwarding } from './inbound-link.js';
 import { LinkRecord } from './link-record.js';
 import { frameOf, framesOf } from './message-frames.js';

@@ -13,10 +13,10 @@ import { parseAddress, type Address } from '../../base/address.js';
 import { sameMember, type GroupMember } from '../../cluster/map/cluster-map.js';
 import type { BufferPool } from '../../base/buffer-pool.js';
 import { isKept, type DataMessage } from '../../replication/messages.js';
-import { lookupHost } from '../host-names.js';
+import { lookupHost } from '../../net/host-names.js';
 import type { Dialer } from '../../security/dialer.js';
-import { Connection, type ConnectionListener, type ConnectionTimings } from './connection.js';
-import { LinkFault, type Frame } from './frame.js';
+import { Connection, type ConnectionListener, type ConnectionTimings } from '../../net/connection.js';
+import { LinkFault, type Frame } from '../../net/frame.js';
 import { MAX_PAYLOAD_BYTES, messagesIn } from './message-frames.js';
 import {
   handshakeFrame,
@@ -26,7 +26,7 @@ import {
   refuseHandshake,
   type LinkSelf,
   type Refusal,
-} from './handshake.js';
+} from '../../net/handshake.js';
 import type { LinkRecord } from './link-record.js';
 
 export interface LinkTimings extends ConnectionTimings {

@@ -2,8 +2,8 @@
 import { LIMITS } from '../../base/limits.js';
 import type { LogFields, Logger } from '../../base/log.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
-import type { LinkFault } from './frame.js';
-import type { Refusal } from './handshake.js';
+import type { LinkFault } from '../../net/frame.js';
+import type { Refusal } from '../../net/handshake.js';
 
 const QUIET_MS = 60_000;
 /**

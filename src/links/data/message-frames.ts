@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
 import { decodeMessageBatch, encodeMessageBatch } from '../../replication/batch-codec.js';
-import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
+import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../../net/frame.js';
 
 /** The space for the message count and padding. */
 const FRAMING_BYTES = 16;

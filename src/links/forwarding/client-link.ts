@@ -1,13 +1,13 @@
 /** This module is the client's end of a client link; client-links.ts has the node's end. */
 import { parseAddress } from '../../base/address.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
-import type { ConnectionTimings } from '../data/connection.js';
+import type { ConnectionTimings } from '../../net/connection.js';
 import {
   type ClientHandshake,
   clientHandshakeFrame,
   MAX_CLIENT_HANDSHAKE_BYTES,
   readClientHandshake,
-} from '../data/handshake.js';
+} from '../../net/handshake.js';
 import { realScheduler } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
 import { RpcClient, type Introduction, type LinkEnd } from './rpc-client.js';

@@ -10,8 +10,8 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { Identity, AuthContext } from '../../service/access.js';
 import { NearSession } from '../../service/near/near-session.js';
-import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
-import { type Frame, LinkFault } from '../data/frame.js';
+import { Connection, type ConnectionListener, type ConnectionTimings } from '../../net/connection.js';
+import { type Frame, LinkFault } from '../../net/frame.js';
 import {
   clientHandshakeFrame,
   type ClientHandshake,
@@ -19,7 +19,7 @@ import {
   MAX_CLIENT_HANDSHAKE_BYTES,
   readClientHandshake,
   refusalFrame,
-} from '../data/handshake.js';
+} from '../../net/handshake.js';
 import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
 import { NearEnd } from '../near/near-link.js';
 import { linkSubscriberOf } from '../pubsub/link-subscriber.js';

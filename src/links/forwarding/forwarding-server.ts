@@ -7,12 +7,12 @@ import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/schedul
 import { DcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
-import type { Connection, ConnectionListener } from '../data/connection.js';
+import type { Connection, ConnectionListener } from '../../net/connection.js';
 import { LIMITS } from '../../base/limits.js';
 import { pinning, releaseReply } from '../../store/requests.js';
 import type { AuthContext } from '../../service/access.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { emptyFrame, LinkFault, type Frame } from '../data/frame.js';
+import { emptyFrame, LinkFault, type Frame } from '../../net/frame.js';
 import type { Answer } from './answer-codec.js';
 import { type AskedRequest, FrameWriter, isSmall, MAX_PAYLOAD_BYTES, requestsIn } from './kv-frames.js';
 

@@ -6,8 +6,8 @@ import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvRequest } from '../../store/requests.js';
 import { isLongScript } from '../../store/scripts.js';
-import { FrameCollector } from '../data/frame-collector.js';
-import { LinkFault, PAYLOAD_UNIT_BYTES } from '../data/frame.js';
+import { FrameCollector } from '../../net/frame-collector.js';
+import { LinkFault, PAYLOAD_UNIT_BYTES } from '../../net/frame.js';
 import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
 import { readRequest, writeRequest } from './request-codec.js';
 

@@ -1,11 +1,11 @@
 /**
  * This module encodes the requests that nodes send on a forwarding link as the payload of a frame
- * (links/data/frame.ts):
+ * (net/frame.ts):
  *
  *   requests := (id(varint) timeLeftMs(varint) kind(1 byte) fields)* 0 padding
  *
  * Ids are positive. The kind numbers must not change, because nodes of different versions rely on them. A change in a
- * later version needs its own handshake (links/data/handshake.ts), so that a node is never sent what it cannot read.
+ * later version needs its own handshake (net/handshake.ts), so that a node is never sent what it cannot read.
  */
 import { assertNever } from '../../base/assert.js';
 import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';

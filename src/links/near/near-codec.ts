@@ -6,7 +6,7 @@ import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import type { Promised, ReadAnswer, ToHolder, ToNode } from '../../service/near/messages.js';
 import { ALL_KEYS } from '../../store/watch/invalidations.js';
-import { LinkFault, PAYLOAD_UNIT_BYTES } from '../data/frame.js';
+import { LinkFault, PAYLOAD_UNIT_BYTES } from '../../net/frame.js';
 
 export interface NearCodec<Message> {
   write(writer: ByteWriter, message: Message): unknown;

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
-import type { Connection, ConnectionListener } from '../data/connection.js';
+import type { Connection, ConnectionListener } from '../../net/connection.js';
 import { PubSubResponder } from './responder.js';
 import type { Message, Subject, Subscriber } from './channels.js';
 import { MAX_PAYLOAD_BYTES } from './peer-link.js';

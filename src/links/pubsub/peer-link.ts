@@ -7,10 +7,10 @@
 import { parseAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
 import type { WaitQueueOwner, Ticket } from '../../service/waiting/wait-queues.js';
-import { Connection, type ConnectionListener, type ConnectionTimings } from '../data/connection.js';
-import { type Frame, LinkFault } from '../data/frame.js';
-import { clientHandshakeFrame, type ClientHandshake, readClientHandshake, readRefusal } from '../data/handshake.js';
-import { lookupHost } from '../host-names.js';
+import { Connection, type ConnectionListener, type ConnectionTimings } from '../../net/connection.js';
+import { type Frame, LinkFault } from '../../net/frame.js';
+import { clientHandshakeFrame, type ClientHandshake, readClientHandshake, readRefusal } from '../../net/handshake.js';
+import { lookupHost } from '../../net/host-names.js';
 import { realScheduler, setImmediate } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { Message } from './channels.js';

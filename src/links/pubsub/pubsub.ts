@@ -19,7 +19,7 @@ import { TrackedKeys } from '../../service/tracking/tracked-keys.js';
 import { type WaitQueueOwner, WaitQueues } from '../../service/waiting/wait-queues.js';
 import { Waits } from '../../service/waiting/waits.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
-import type { Connection, ConnectionListener } from '../data/connection.js';
+import type { Connection, ConnectionListener } from '../../net/connection.js';
 import type { Dialer } from '../../security/dialer.js';
 import { PubSubResponder } from './responder.js';
 import { Channels, Message, type Subject, type Subscriber } from './channels.js';

@@ -4,7 +4,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
 import type { InterestChange } from '../../service/tracking/interest.js';
 import type { Ticket } from '../../service/waiting/wait-queues.js';
-import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../data/frame.js';
+import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../../net/frame.js';
 import { Message, type Subject } from './channels.js';
 
 export type Question =

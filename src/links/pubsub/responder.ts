@@ -3,8 +3,8 @@
  */
 import { asDcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Connection, ConnectionListener } from '../data/connection.js';
-import { type Frame, LinkFault } from '../data/frame.js';
+import type { Connection, ConnectionListener } from '../../net/connection.js';
+import { type Frame, LinkFault } from '../../net/frame.js';
 import type { Message } from './channels.js';
 import { type Answer, Batch, type Question, questionsIn } from './questions.js';
 

@@ -12,7 +12,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
-import { readSocket, type SocketReader } from '../../links/socket-reads.js';
+import { readSocket, type SocketReader } from '../../net/socket-reads.js';
 import { enqueue } from '../commands/transaction-commands.js';
 import { type Command, CommandError, mustBeBarrier } from '../exec/command.js';
 import { comesTooEarly, findCommand, onceCaughtUp } from '../exec/find-command.js';

@@ -6,7 +6,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
-import { AcceptedSockets } from '../../links/accepted-sockets.js';
+import { AcceptedSockets } from '../../net/accepted-sockets.js';
 import { OPEN_PORT, type PortGuard } from '../../security/port-guard.js';
 import { AuthContext, type Identity } from '../../service/access.js';
 import type { Command } from '../exec/command.js';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
-import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/links/data/frame.js';
-import { FrameReader } from '../../../src/links/data/connection.js';
+import { FrameReader } from '../../../src/net/frame-reader.js';
+import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, emptyFrame } from '../../../src/net/frame.js';
 import {
   handshakeFrame,
   clientHandshakeFrame,
@@ -11,7 +11,7 @@ import {
   readClientHandshake,
   readRefusal,
   refusalFrame,
-} from '../../../src/links/data/handshake.js';
+} from '../../../src/net/handshake.js';
 import {
   messagesIn as nearMessagesIn,
   type NearCodec,

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, onTestFinished, expect, test } from 'vitest';
 import type { ControlMessage } from '../../../src/actors/control/control-message.js';
 import type { ControlSender, JoinAnswer, PeerAddress, PeerHandler } from '../../../src/actors/control/ports.js';
-import { MARK } from '../../../src/links/data/frame.js';
+import { MARK } from '../../../src/net/frame.js';
 import type { PeerPauses } from '../../../src/grpc/peer/peer-link.js';
 import { PeerServer } from '../../../src/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../src/grpc/peer/peer-transport.js';

@@ -1,7 +1,7 @@
 /** Tests the handling of corrupt bytes, silent peers and peers that do not read. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { emptyFrame } from '../../../src/links/data/frame.js';
-import { handshakeFrame } from '../../../src/links/data/handshake.js';
+import { emptyFrame } from '../../../src/net/frame.js';
+import { handshakeFrame } from '../../../src/net/handshake.js';
 import { framesOf } from '../../../src/links/data/message-frames.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { DataMessage } from '../../../src/replication/messages.js';

@@ -2,9 +2,9 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { DataLinkHandler, DataPeer } from '../../../src/actors/ecc/ports.js';
 import { openDataLinks, type SocketDataLinks } from '../../../src/links/data/data-links.js';
-import type { Frame } from '../../../src/links/data/frame.js';
-import { FrameReader } from '../../../src/links/data/connection.js';
-import type { LinkSelf } from '../../../src/links/data/handshake.js';
+import { FrameReader } from '../../../src/net/frame-reader.js';
+import type { Frame } from '../../../src/net/frame.js';
+import type { LinkSelf } from '../../../src/net/handshake.js';
 import { MAX_PAYLOAD_BYTES } from '../../../src/links/data/message-frames.js';
 import type { LinkTimings } from '../../../src/links/data/inbound-link.js';
 import { MetricsRecorder } from '../../../src/metrics/recorder.js';

@@ -1,7 +1,7 @@
 /** Tests which nodes refuse to link, and what each end reports. */
 import { afterEach, expect, test } from 'vitest';
-import { sealFrame } from '../../../src/links/data/frame.js';
-import { handshakeFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../src/links/data/handshake.js';
+import { sealFrame } from '../../../src/net/frame.js';
+import { handshakeFrame, type LinkSelf, refusalFrame, readRefusal } from '../../../src/net/handshake.js';
 import { crc32 } from 'node:zlib';
 import { waitFor } from '../../support/wait-for.js';
 import { CLUSTER, closeAll, HandEnd, HandServer, LinkPeer, linkSelf, nodeId } from './link-peer.js';

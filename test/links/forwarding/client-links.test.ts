@@ -5,7 +5,7 @@ import type { RpcClient, LinkEnd } from '../../../src/links/forwarding/rpc-clien
 import { dialClientLink } from '../../../src/links/forwarding/client-link.js';
 import { ClientServer } from '../../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
-import { emptyFrame, MARK } from '../../../src/links/data/frame.js';
+import { emptyFrame, MARK } from '../../../src/net/frame.js';
 import { clientDialer, type ClientCredentials } from '../../../src/security/client-dialer.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Role, User } from '../../../src/cluster/users/users.js';

@@ -5,7 +5,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { waitFor } from '../../support/wait-for.js';
 import { closeAll, HandServer, linkSelf, nodeId } from '../data/link-peer.js';
-import { handshakeFrame } from '../../../src/links/data/handshake.js';
+import { handshakeFrame } from '../../../src/net/handshake.js';
 import { AskedNode, Asker, closeNodes } from './asked-node.js';
 import { forward } from '../../support/callers.js';
 

@@ -1,7 +1,7 @@
 /** Tests that the frames of a forwarding link round-trip. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { FRAME_HEADER_BYTES, LinkFault } from '../../../src/links/data/frame.js';
+import { FRAME_HEADER_BYTES, LinkFault } from '../../../src/net/frame.js';
 import { type Answer, hasBytes } from '../../../src/links/forwarding/answer-codec.js';
 import {
   answersIn,

@@ -3,7 +3,7 @@
  * handshake reply in the other. While the network is blocked they wait, as with retransmission, until the connection is
  * abandoned.
  */
-import { refuseHandshake, type Handshake } from '../../../src/links/data/handshake.js';
+import { refuseHandshake, type Handshake } from '../../../src/net/handshake.js';
 import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
 import type { DataNet } from './data-net.js';

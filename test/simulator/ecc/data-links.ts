@@ -12,7 +12,7 @@ import { withOwnEntries } from '../../support/own-entries.js';
 import { POISON } from '../../support/poisoning-buffer-pool.js';
 import type { BufferPool } from '../../../src/base/buffer-pool.js';
 import type { DataLinkHandler, DataLinks, DataPeer } from '../../../src/actors/ecc/ports.js';
-import type { LinkSelf } from '../../../src/links/data/handshake.js';
+import type { LinkSelf } from '../../../src/net/handshake.js';
 import { ByteReader } from '../../../src/base/byte-reader.js';
 import { ByteWriter } from '../../../src/base/byte-writer.js';
 import type { Incarnation, NodeId } from '../../../src/base/ids.js';

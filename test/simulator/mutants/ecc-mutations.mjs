@@ -446,7 +446,7 @@ export const ECC_MUTATIONS = [
   {
     name: 'data-link-to-another-cluster',
     breaks: 'data links connect nodes of one cluster',
-    file: 'src/links/data/handshake.ts',
+    file: 'src/net/handshake.ts',
     find: 'if (other.clusterId !== clusterId) {',
     put: "if (other.clusterId === 'another') {",
   },

@@ -4,10 +4,10 @@
  * receives a refusal with the reason, and the connection is closed. The handshake detects configuration mistakes (wrong
  * cluster, node or code); it is no defence against forgery.
  */
-import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
-import { ByteWriter } from '../../base/byte-writer.js';
-import { isClusterId, isIncarnation, isNodeId, type NodeId } from '../../base/ids.js';
-import type { GroupMember } from '../../cluster/map/cluster-map.js';
+import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
+import { ByteWriter } from '../base/byte-writer.js';
+import { isClusterId, isIncarnation, isNodeId, type NodeId } from '../base/ids.js';
+import type { GroupMember } from '../cluster/map/cluster-map.js';
 import { DATA_LINK_VERSION, FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js'; // prettier-ignore
 
 /** The maximum size of a handshake, of a refusal, and of any frame before a handshake has been accepted. */

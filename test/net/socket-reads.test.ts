@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { readSocket } from '../../src/links/socket-reads.js';
+import { readSocket } from '../../src/net/socket-reads.js';
 import { waitFor } from '../support/wait-for.js';
 
 test('a socket comes to read into shared memory, in order, never while it is paused, and up to its end', async () => {

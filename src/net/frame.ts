@@ -9,7 +9,7 @@
  * node handles.
  */
 import { crc32 } from 'node:zlib';
-import { assert } from '../../base/assert.js';
+import { assert } from '../base/assert.js';
 
 /**
  * The link version, which must not change, like PEER_PROTOCOL (cluster/membership/node-identity.ts). The header and the

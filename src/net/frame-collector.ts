@@ -1,6 +1,6 @@
 /** This module builds consecutive frames for links whose payloads are zero-terminated lists. */
-import { ByteWriter } from '../../base/byte-writer.js';
-import { ByteSlab } from '../../base/bytes.js';
+import { ByteWriter } from '../base/byte-writer.js';
+import { ByteSlab } from '../base/bytes.js';
 import { FRAME_HEADER_BYTES, type FrameType, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js';
 
 /** The longest frame that is copied out. A longer frame takes over the buffer in which it was written. */

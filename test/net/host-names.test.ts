@@ -1,6 +1,6 @@
 import type { LookupAddress } from 'node:dns';
 import { expect, test } from 'vitest';
-import { addressesIn, HostNames } from '../../src/links/host-names.js';
+import { addressesIn, HostNames } from '../../src/net/host-names.js';
 
 const at = (address: string): readonly LookupAddress[] => [{ address, family: 4 }];
 

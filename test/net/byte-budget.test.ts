@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ByteBudget } from '../../src/links/byte-budget.js';
+import { ByteBudget } from '../../src/net/byte-budget.js';
 
 test('who asks first is served first, and nobody is served beyond the limit', () => {
   fc.assert(

@@ -1,13 +1,13 @@
 /** Tests the reassembly of frames that a socket has split at arbitrary offsets. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { FRAME_HEADER_BYTES, LinkFault, sealFrame } from '../../../src/links/data/frame.js';
-import { FrameReader } from '../../../src/links/data/connection.js';
-import { framesOf, messagesIn } from '../../../src/links/data/message-frames.js';
-import { concatBytes } from '../../../src/base/bytes.js';
-import { LIMITS } from '../../../src/base/limits.js';
-import { ANY_DATA_MESSAGE } from '../../support/data-message-arbitraries.js';
-import { append } from './link-peer.js';
+import { FrameReader } from '../../src/net/frame-reader.js';
+import { FRAME_HEADER_BYTES, LinkFault, sealFrame } from '../../src/net/frame.js';
+import { framesOf, messagesIn } from '../../src/links/data/message-frames.js';
+import { concatBytes } from '../../src/base/bytes.js';
+import { LIMITS } from '../../src/base/limits.js';
+import { ANY_DATA_MESSAGE } from '../support/data-message-arbitraries.js';
+import { append } from '../links/data/link-peer.js';
 
 const MAX_PAYLOAD = 1_000;
 
