@@ -5,14 +5,14 @@
 import type { Message, Subject } from '../links/pubsub/channels.js';
 import { PeerLink } from '../links/pubsub/peer-link.js';
 import type { Answer, Question } from '../links/pubsub/questions.js';
+import { Backoff } from '../net/backoff.js';
 import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
 import type { Dialer } from '../security/dialer.js';
 import { DcacheError } from '../base/errors.js';
 import { encodeKey, type Key } from './options.js';
 
 /** The initial and maximum backoff between attempts, once all nodes have been tried. */
-const FIRST_PAUSE_MS = 50;
-const LONGEST_PAUSE_MS = 1_000;
+const BACKOFF = { firstPauseMs: 50, longestPauseMs: 1_000 };
 
 export interface Listener {
   readonly subject: Subject;
@@ -110,27 +110,26 @@ export class ClientChannels {
   /** Tries one node after another until one replies. */
   private async ask(work: (link: PeerLink) => Promise<Answer | undefined>): Promise<Answer> {
     const endMs = nowMs() + this.timeoutMs;
-    let pauseMs = FIRST_PAUSE_MS;
+    const backoff = new Backoff(BACKOFF);
     for (let tries = 1; ; tries++) {
       if (this.isClosed) throw new DcacheError('SHUTTING_DOWN', 'the client is closed; create a new one');
       const link = this.standing();
-      const hadStood = link.hasStood;
+      const wasEstablished = link.wasEstablished;
       this.inProgress++;
       const answer = await work(link);
       this.inProgress--;
       if (answer?.failure !== undefined) throw answer.failure;
       if (answer !== undefined) return answer;
-      if (hadStood || link.hasStood) {
+      if (wasEstablished || link.wasEstablished) {
         throw new DcacheError(
           'OUTCOME_UNKNOWN',
           'the connection broke before the reply; some subscribers may have received the message',
         );
       }
       if (link.refusal !== '') throw new DcacheError('NOT_ALLOWED', link.refusal);
-      if (nowMs() + pauseMs > endMs) throw this.unreachable();
+      if (nowMs() + backoff.delayMs > endMs) throw this.unreachable();
       if (tries % this.endpoints.length > 0) continue;
-      await pause(pauseMs);
-      pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs);
+      await pause(backoff.next());
     }
   }
 
@@ -161,7 +160,8 @@ export class ClientChannels {
   /** Resubscribes, retrying until a node replies or no listeners remain. */
   private async listenAgain(): Promise<void> {
     this.isReturning = true;
-    for (let pauseMs = FIRST_PAUSE_MS; this.listeners.size > 0; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {
+    const backoff = new Backoff(BACKOFF);
+    while (this.listeners.size > 0) {
       const link = this.standing();
       const there = new Set(this.listening.values());
       const listeners = [...this.listeners].filter((listener) => !there.has(listener));
@@ -170,7 +170,7 @@ export class ClientChannels {
         this.isReturning = false;
         return listeners.forEach((listener, i) => listener.onMissed(answers[i]?.failure));
       }
-      await pause(pauseMs);
+      await pause(backoff.next());
     }
     this.isReturning = false;
   }

@@ -4,11 +4,13 @@
  *
  * Requests for the same key stay in order: while one is in flight, the others take the same path or wait for it.
  */
-import type { RpcClient, LinkEnd } from '../links/forwarding/rpc-client.js';
+import type { RpcClient } from '../links/forwarding/rpc-client.js';
 import { dialClientLink } from '../links/forwarding/client-link.js';
 import { isSmall } from '../links/forwarding/kv-frames.js';
 import type { ClusterBond } from '../grpc/cluster-bond.js';
 import { SessionClient } from '../grpc/session/session-client.js';
+import { Backoff } from '../net/backoff.js';
+import type { LinkEnd } from '../net/link.js';
 import { timeoutError } from '../net/request-outcomes.js';
 import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
 import type { Dialer } from '../security/dialer.js';
@@ -27,8 +29,7 @@ const MOMENT_MS = 5;
 /** A link that is idle for this long is closed, since its liveness would otherwise have to be checked. */
 const UNUSED_MS = 2_000;
 /** The backoff between a link closing and the next attempt. It doubles while attempts fail. */
-const FIRST_PAUSE_MS = 1_000;
-const LONGEST_PAUSE_MS = 60_000;
+const BACKOFF = { firstPauseMs: 1_000, longestPauseMs: 60_000 };
 
 /** A request and the callbacks of its caller. */
 interface Asked extends Touch {
@@ -56,7 +57,7 @@ export class NodeClient {
   private linkBytes = 0;
   /** The moments at which requests were sent without a link: their count, the first and the last. */
   private moments = { count: 0, firstMs: -Infinity, lastMs: -Infinity };
-  private pauseMs = FIRST_PAUSE_MS;
+  private readonly backoff = new Backoff(BACKOFF);
   private pausedUntilMs = -Infinity;
 
   /** Takes the same arguments as `SessionClient`. */
@@ -169,7 +170,7 @@ export class NodeClient {
   private onLinkAnswered(asked: Asked, bytes: number): void {
     this.linkBytes -= bytes;
     this.byLink.count(asked, -1);
-    this.pauseMs = FIRST_PAUSE_MS;
+    this.backoff.reset();
     if ((this.link?.inProgress ?? 0) > 0) return;
     this.linkUsedAt = Date.now();
     // In a turn of its own: of several that fail together, the others come first.
@@ -215,7 +216,6 @@ export class NodeClient {
   private onLinkOver(link: RpcClient | undefined, { type }: LinkEnd): void {
     if (this.link === link) this.link = undefined;
     if (type === 'ended') return;
-    this.pausedUntilMs = Math.max(this.pausedUntilMs, nowMs() + this.pauseMs);
-    this.pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * this.pauseMs);
+    this.pausedUntilMs = Math.max(this.pausedUntilMs, nowMs() + this.backoff.next());
   }
 }

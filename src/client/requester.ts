@@ -4,6 +4,7 @@
  * A request that definitely had no effect is retried, on another node if that can help. After an unknown outcome only
  * reads are retried, since a write could reappear after another client's later write.
  */
+import { Backoff } from '../net/backoff.js';
 import { onAbort } from '../system/abort-listeners.js';
 import { SilentAddress } from '../grpc/channel.js';
 import { abortError } from '../net/request-outcomes.js';
@@ -20,8 +21,7 @@ import { type CallOptions, type CheckedClientOptions, checkTimeout } from './opt
 
 export type ReplyTo<Request extends KvRequest> = Extract<KvReply, { type: Request['type'] }>;
 
-const FIRST_PAUSE_MS = 20;
-const LONGEST_PAUSE_MS = 250;
+const BACKOFF = { firstPauseMs: 20, longestPauseMs: 250 };
 
 /** A request in progress. */
 interface Work {
@@ -149,7 +149,7 @@ export class Requester {
   private async tryAgain(work: Work, triedSession: NodeClient, firstError: unknown): Promise<KvReply> {
     const { request, timeoutMs, startedAtMs, signal } = work;
     let [session, error] = [triedSession, firstError];
-    let pauseMs = FIRST_PAUSE_MS;
+    const backoff = new Backoff(BACKOFF);
     let perhapsDone = false;
     let round = new Round();
     for (;;) {
@@ -162,10 +162,9 @@ export class Requester {
       if (failure.code === 'WRONG_NODE') this.connections.onWrongNode(session);
       else if (!overloaded) this.connections.moveOn(session);
       if (overloaded || round.asked >= this.connections.count) {
-        if (round.isFinal || nowMs() - startedAtMs + pauseMs >= timeoutMs) throw final(round.verdict());
+        if (round.isFinal || nowMs() - startedAtMs + backoff.delayMs >= timeoutMs) throw final(round.verdict());
         round = new Round();
-        await pause(pauseMs, signal);
-        pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
+        await pause(backoff.next(), signal);
       }
       session = this.connections.sessionFor(request);
       try {

@@ -1,5 +1,5 @@
 /**
- * This module defines the frame of a data link, its header, and the faults that it can have.
+ * This module defines the frame of a link, its header, and the faults that it can have.
  *
  *   frame := mark(1) version(1) type(1) 0(1) payloadBytes(4) payloadCrc(4) headerCrc(4) payload      (little-endian)
  *
@@ -10,6 +10,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '../base/assert.js';
+import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 
 /**
  * The link version, which must not change, like PEER_PROTOCOL (cluster/membership/node-identity.ts). The header and the
@@ -68,6 +69,33 @@ export class LinkFault extends Error {
     super(message);
     this.reason = reason;
   }
+}
+
+export function unexpectedFrame(type: FrameType): LinkFault {
+  return new LinkFault('malformed', `an unexpected frame of type ${type}`);
+}
+
+/** Decodes a whole payload with `read`. Throws LinkFault on invalid input. */
+export function readPayload<Content>(payload: Uint8Array, read: (reader: ByteReader) => Content): Content {
+  try {
+    const reader = new ByteReader(payload);
+    const content = read(reader);
+    reader.align(PAYLOAD_UNIT_BYTES);
+    reader.end();
+    return content;
+  } catch (error) {
+    if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
+    throw error;
+  }
+}
+
+/** Decodes a zero-terminated list whose items each begin with a positive id or kind. Throws LinkFault on invalid input. */
+export function itemsIn<Item>(payload: Uint8Array, read: (reader: ByteReader, tag: number) => Item): Item[] {
+  return readPayload(payload, (reader) => {
+    const items: Item[] = [];
+    for (let tag = reader.varint(); tag !== 0; tag = reader.varint()) items.push(read(reader, tag));
+    return items;
+  });
 }
 
 /** Fills in the header of `frame`, which consists of space for the header followed by the padded payload. */

@@ -4,11 +4,19 @@
  * receives a refusal with the reason, and the connection is closed. The handshake detects configuration mistakes (wrong
  * cluster, node or code); it is no defence against forgery.
  */
+import type { DataPeer } from '../actors/ecc/ports.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { isClusterId, isIncarnation, isNodeId, type NodeId } from '../base/ids.js';
 import type { GroupMember } from '../cluster/map/cluster-map.js';
-import { DATA_LINK_VERSION, FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from './frame.js'; // prettier-ignore
+import {
+  DATA_LINK_VERSION,
+  FRAME_HEADER_BYTES,
+  type FrameType,
+  PAYLOAD_UNIT_BYTES,
+  sealFrame,
+  readPayload,
+} from './frame.js';
 
 /** The maximum size of a handshake, of a refusal, and of any frame before a handshake has been accepted. */
 export const MAX_HANDSHAKE_BYTES = 1024;
@@ -85,7 +93,7 @@ export function handshakeFrame(self: LinkSelf, to: NodeId, type: HandshakeType =
 
 /** @throws LinkFault */
 export function readHandshake(payload: Uint8Array): Handshake {
-  return readSmall(payload, (reader) => {
+  return readPayload(payload, (reader) => {
     const clusterId = readText(reader);
     const nodeId = readText(reader);
     const to = readText(reader);
@@ -113,9 +121,12 @@ export interface ClientHandshake {
   readonly address: string;
 }
 
+/** A handshake whose empty fields may be omitted. */
+export type ClientIdentity = Partial<ClientHandshake> & Pick<ClientHandshake, 'clusterId'>;
+
 export function clientHandshakeFrame(
   type: ClientLinkType,
-  { clusterId, authorization = '', address = '' }: Partial<ClientHandshake> & Pick<ClientHandshake, 'clusterId'>,
+  { clusterId, authorization = '', address = '' }: ClientIdentity,
 ): Uint8Array {
   return smallFrame(type, (writer) => {
     for (const text of [clusterId, authorization, address]) writeText(writer, text);
@@ -124,9 +135,45 @@ export function clientHandshakeFrame(
 
 /** @throws LinkFault */
 export function readClientHandshake(payload: Uint8Array): ClientHandshake {
-  return readSmall(payload, (reader) => {
+  return readPayload(payload, (reader) => {
     return { clusterId: readText(reader), authorization: readText(reader), address: readText(reader) };
   });
+}
+
+/** The handshake as the dialing end performs it. */
+export interface Introduction {
+  /** A human-readable name of the other end. */
+  readonly name: string;
+  /** The host:port to dial. */
+  readonly address: string;
+  /** The frame that identifies this end. */
+  readonly greeting: Uint8Array;
+  /** The frame type of the expected response. */
+  readonly type: FrameType;
+  /** Returns why the peer that sent this response must not be used, if so. Throws LinkFault on invalid input. */
+  refuse?(response: Uint8Array): Refusal | undefined;
+}
+
+/** Returns the handshake for a link to the data port of a node. */
+export function nodeIntroduction(type: HandshakeType, self: LinkSelf, { nodeId, dataAddress }: DataPeer): Introduction {
+  const refuse = (response: Uint8Array): Refusal | undefined => {
+    const other = readHandshake(response);
+    const refusal = refuseHandshake(self, other);
+    if (refusal !== undefined || other.nodeId === nodeId) return refusal;
+    return { reason: 'node', message: `${dataAddress} should be ${nodeId}, but is ${other.nodeId}` };
+  };
+  return { name: nodeId, address: dataAddress, greeting: handshakeFrame(self, nodeId, type), type, refuse };
+}
+
+/** Returns the handshake for a link to the client port at `address`. */
+export function clientIntroduction(type: ClientLinkType, address: string, self: ClientIdentity): Introduction {
+  const refuse = (response: Uint8Array): Refusal | undefined => {
+    const { clusterId } = readClientHandshake(response);
+    return clusterId === self.clusterId
+      ? undefined
+      : { reason: 'cluster', message: `${address} belongs to ${clusterId}` };
+  };
+  return { name: address, address, greeting: clientHandshakeFrame(type, self), type, refuse };
 }
 
 export function refusalFrame({ reason, message }: Refusal): Uint8Array {
@@ -138,7 +185,7 @@ export function refusalFrame({ reason, message }: Refusal): Uint8Array {
 
 /** Decodes a refusal. A reason that only a later version knows becomes `other`. Throws LinkFault on invalid input. */
 export function readRefusal(payload: Uint8Array): Refusal {
-  return readSmall(payload, (reader) => {
+  return readPayload(payload, (reader) => {
     const name = readText(reader);
     return { reason: REFUSALS.find((reason) => reason === name) ?? 'other', message: readText(reader) };
   });
@@ -150,20 +197,6 @@ function smallFrame(type: FrameType, write: (writer: ByteWriter) => void): Uint8
   const frame = writer.align(PAYLOAD_UNIT_BYTES).finish();
   sealFrame(type, frame);
   return frame;
-}
-
-function readSmall<T>(payload: Uint8Array, read: (reader: ByteReader) => T): T {
-  try {
-    const reader = new ByteReader(payload);
-    const result = read(reader);
-    reader.align(PAYLOAD_UNIT_BYTES);
-    reader.end();
-    return result;
-  } catch (error) {
-    if (error instanceof MalformedBytes)
-      throw new LinkFault('malformed', `a handshake cannot be decoded: ${error.message}`);
-    throw error;
-  }
 }
 
 function writeText(writer: ByteWriter, text: string): void {

@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { NearLink } from '../../links/near/near-link.js';
+import { LinkPool } from '../../net/link-pool.js';
 import { clearTimeout, nowMs, setImmediate, setTimeout } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
 import { PROMISE_MS } from '../../service/near/messages.js';
@@ -52,8 +53,7 @@ interface Linked {
 export class NearCache {
   private readonly deps: NearCacheDeps;
   private readonly copies: Copies;
-  /** The links by address. A number is the earliest time at which the next link may be opened. */
-  private readonly nodes = new Map<string, Linked | number>();
+  private readonly nodes = new LinkPool(nowMs, (address) => this.dial(address));
   /**
    * The number of this client's writes in flight, by key name. Reads of those keys follow the same route, as they do
    * without a near cache.
@@ -116,7 +116,7 @@ export class NearCache {
    */
   fetch(name: string, key: Uint8Array, onFound: OnFound): boolean {
     const address = this.deps.primaryOf(key);
-    const node = address === undefined ? undefined : this.linkTo(address);
+    const node = address === undefined ? undefined : this.nodes.to(address);
     if (node?.link.isReady !== true || node.holding.owesSinceMs < this.readAtMs - PATIENCE_MS) return false;
     if (this.isWritten(name)) return false;
     node.holding.read(name, key, onFound);
@@ -135,14 +135,10 @@ export class NearCache {
 
   close(): void {
     clearTimeout(this.timer);
-    for (const { link, holding } of this.linked) {
+    for (const { link, holding } of this.nodes.stop()) {
       holding.close();
       link.close();
     }
-  }
-
-  private get linked(): readonly Linked[] {
-    return [...this.nodes.values()].filter((node) => typeof node === 'object');
   }
 
   /** Returns whether this client has a write in flight that may affect the key. */
@@ -161,17 +157,14 @@ export class NearCache {
   private renew(): void {
     const { hits } = this.counts;
     const atMs = nowMs();
-    for (const { link, holding } of this.linked) {
+    for (const { link, holding } of this.nodes.all) {
       holding.giveUp(atMs - PATIENCE_MS);
       if (link.isReady && holding.renew(hits - this.reportedHits)) this.reportedHits = hits;
     }
     this.timer = atMs - this.readAtMs > IDLE_MS ? undefined : setTimeout(() => this.renew(), RENEW_MS);
   }
 
-  private linkTo(address: string): Linked | undefined {
-    const known = this.nodes.get(address) ?? 0;
-    if (typeof known === 'object') return known;
-    if (known > nowMs()) return undefined;
+  private dial(address: string): Linked {
     const holding = new Holding(this.copies, (message) => link.send(message), nowMs);
     const link: NearLink = new NearLink(address, this.deps.clusterId(), this.deps.dialer, {
       onMessage: (message) => {
@@ -179,12 +172,11 @@ export class NearCache {
         holding.onMessage(message);
       },
       onClosed: () => {
-        this.nodes.set(address, nowMs() + (link.isReady ? PAUSE_MS.ended : PAUSE_MS.refused));
+        this.nodes.onClosed(address, link.isReady ? PAUSE_MS.ended : PAUSE_MS.refused);
         holding.close();
       },
     });
-    this.nodes.set(address, { link, holding });
-    return undefined;
+    return { link, holding };
   }
 }
 

@@ -10,29 +10,34 @@ import type { Socket } from 'node:net';
 import type { ControlMessage } from '../../actors/control/control-message.js';
 import type { PeerHandler } from '../../actors/control/ports.js';
 import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
-import type { Address } from '../../base/address.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { reasonOf } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
+import { type Introduction, MAX_HANDSHAKE_BYTES } from '../../net/handshake.js';
 import { readPeerMessage, writePeerMessage } from '../../raft/message-codec.js';
 import type { PeerMessage } from '../../raft/messages.js';
-import { Connection, type ConnectionListener, type ConnectionTimings } from '../../net/connection.js';
+import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type LinkEnd } from '../../net/link.js';
 import { FrameCollector } from '../../net/frame-collector.js';
 import { emptyFrame, type Frame, LinkFault, PAYLOAD_UNIT_BYTES } from '../../net/frame.js';
-import { lookupHost } from '../../net/host-names.js';
 import type { Dialer } from '../../security/dialer.js';
 import { readControlMessage, writeControlMessage } from './control-messages.js';
 import * as wire from '../generated/dcache/v1/raft.js';
 import { readNodeIdentity, senderOf } from './peer-messages.js';
 
 /** A peer that disappears silently is dropped after four keepalive intervals. */
-const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
+const TIMINGS: LinkTimings = { keepaliveMs: 1_000, greetingMs: 2_000 };
 const END = 0;
 const RAFT = 1;
 const CONTROL = 2;
-/** A frame ends with the message that takes it beyond this size. */
-const FULL_BYTES = 64 * 1024;
+const BATCH_BYTES = 64 * 1024;
+const RECEIVER_LIMITS: LinkLimits = {
+  maxPayloadBytes: LIMITS.maxPeerMessageBytes + BATCH_BYTES,
+  batchBytes: BATCH_BYTES,
+  // The sender drops appends well before this (peer-link.ts).
+  maxBacklogBytes: LIMITS.maxInflightAppendBytes + 3 * LIMITS.maxPeerMessageBytes,
+};
+const SENDER_LIMITS: LinkLimits = { ...RECEIVER_LIMITS, maxPayloadBytes: MAX_HANDSHAKE_BYTES };
 const MAX_SPEAKER_BYTES = 16 * 1024;
 const WELCOME = emptyFrame('control');
 
@@ -45,138 +50,114 @@ export interface Lane {
   close(): void;
 }
 
-export class ControlSendQueue implements Lane, ConnectionListener {
+export class ControlSendQueue implements Lane, LinkProtocol {
+  readonly limits = SENDER_LIMITS;
   /** Resolves when the link is established or has closed. */
   readonly made: Promise<void>;
   onBroken: (cause: string) => void = () => undefined;
-  private readonly connection: Connection;
+  private readonly link: Link;
   private readonly frames = new ControlFrames('messages');
   private onMade: () => void = () => undefined;
 
-  constructor(address: Address, speaker: NodeIdentity, dialer: Dialer) {
+  constructor(address: string, speaker: NodeIdentity, dialer: Dialer) {
     this.made = new Promise((resolve) => (this.onMade = resolve));
-    this.connection = new Connection(
-      (onread) => dialer.connect({ ...address, onread, lookup: lookupHost }),
-      TIMINGS,
-      eventLoopScheduler,
-      this,
-    );
     const greeting = new FrameCollector('control');
     greeting.writer.lengthAndBytes(wire.Speaker.encode(speaker).finish());
-    this.connection.send(greeting.take());
+    const introduction: Introduction = { name: address, address, type: 'control', greeting: greeting.take() };
+    this.link = Link.dial({ introduction, dialer, timings: TIMINGS, scheduler: eventLoopScheduler }, this);
   }
 
   get isOpen(): boolean {
-    return this.connection.isOpen;
+    return this.link.isOpen;
   }
 
   get unsentBytes(): number {
-    return this.connection.backlogBytes;
+    return this.link.backlogBytes;
   }
 
   send(message: PeerMessage): void {
-    this.makeSpace();
     this.frames.add(message);
+    this.link.onBatched(this.frames.bytes);
   }
 
   sendControl(message: ControlMessage): void {
-    this.makeSpace();
     this.frames.addControl(message);
+    this.link.onBatched(this.frames.bytes);
   }
 
   close(): void {
-    this.connection.close();
+    this.link.close();
   }
 
-  onFrames(frames: readonly Frame[]): boolean {
-    if (frames.some(({ type }) => type !== 'control'))
-      throw new LinkFault('malformed', 'a control link is unidirectional');
-    this.connection.establish();
+  flush(): void {
+    this.link.sendBatch(this.frames);
+  }
+
+  onEstablished(): void {
     this.onMade();
-    return true;
   }
 
-  onClosed(_fault: LinkFault | undefined, cause: string): void {
+  onFrames(): boolean {
+    throw new LinkFault('malformed', 'a control link is unidirectional');
+  }
+
+  onClosed({ cause }: LinkEnd): void {
     this.onMade();
     this.onBroken(cause);
   }
-
-  private makeSpace(): void {
-    const { bytes } = this.frames;
-    if (bytes === 0) eventLoopScheduler.whenGathered(this.flush);
-    else if (bytes >= FULL_BYTES) this.flush();
-  }
-
-  private readonly flush = (): void => {
-    this.connection.send(this.frames.take());
-  };
 }
 
 export interface ControlReceiverDeps {
   /** Returns the handler. Throws while there is none. */
-  handler(): PeerHandler;
+  handler(): Pick<PeerHandler, 'admitPeer' | 'onPeerMessages' | 'onControl'>;
   /** Reports why the link is being closed: its sender was refused or sent something malformed. */
   onRefused(error: unknown): void;
   onOver(): void;
 }
 
 /**
- * The receiving end of a control link. It checks on every read that the sender is still admitted, since the sender may
- * have been removed from the cluster.
+ * Accepts the receiving end of a control link. It checks for every frame that the sender is still admitted, since the
+ * sender may have been removed from the cluster.
  */
-export class ControlReceiver implements ConnectionListener {
-  private readonly connection: Connection;
-  private readonly deps: ControlReceiverDeps;
-  private speaker: NodeIdentity | undefined;
-
-  constructor(socket: Socket, deps: ControlReceiverDeps) {
-    this.deps = deps;
-    this.connection = new Connection(socket, TIMINGS, eventLoopScheduler, this);
-    this.connection.maxPayloadBytes = MAX_SPEAKER_BYTES;
-  }
-
-  close(): void {
-    this.connection.close();
-  }
-
-  onFrames(frames: readonly Frame[]): boolean {
+export function acceptControlLink(socket: Socket, deps: ControlReceiverDeps): Link {
+  const onClosed = (): void => deps.onOver();
+  const refuse = (error: unknown): void => {
+    link.close();
+    deps.onRefused(error);
+  };
+  const receive = (speaker: NodeIdentity, frames: readonly Frame[]): boolean => {
     let isKept = false;
     try {
-      for (const { type, payload } of frames) {
-        if (type === 'messages' && this.speaker !== undefined) isKept = this.hear(this.speaker, payload) || isKept;
-        else if (type === 'control' && this.speaker === undefined) this.welcome(payload);
-        else throw new MalformedBytes(`a frame of type ${type} where none is expected`);
+      for (const frame of frames) {
+        const handler = deps.handler();
+        handler.admitPeer(speaker);
+        const { messages, control } = controlFrameIn(payloadOf(frame, 'messages'));
+        isKept ||= messages.some(hasViews);
+        if (messages.length > 0) handler.onPeerMessages(messages);
+        for (const message of control) handler.onControl(senderOf(speaker), message);
       }
     } catch (error) {
-      this.close();
-      this.deps.onRefused(error);
+      refuse(error);
     }
     return !isKept;
-  }
+  };
+  const onHandshake = (frame: Frame): void => {
+    try {
+      const speaker = readNodeIdentity(decoded(wire.Speaker, new ByteReader(payloadOf(frame, 'control'))));
+      deps.handler().admitPeer(speaker);
+      link.admit(WELCOME, { limits: RECEIVER_LIMITS, onFrames: (frames) => receive(speaker, frames), onClosed });
+    } catch (error) {
+      refuse(error);
+    }
+  };
+  const options = { timings: TIMINGS, scheduler: eventLoopScheduler, maxHandshakeBytes: MAX_SPEAKER_BYTES };
+  const link = Link.accept({ ...options, socket, onHandshake, onClosed });
+  return link;
+}
 
-  onClosed(): void {
-    this.deps.onOver();
-  }
-
-  private welcome(payload: Uint8Array): void {
-    const { connection } = this;
-    const speaker = readNodeIdentity(decoded(wire.Speaker, new ByteReader(payload)));
-    this.deps.handler().admitPeer(speaker);
-    this.speaker = speaker;
-    connection.maxPayloadBytes = LIMITS.maxPeerMessageBytes + FULL_BYTES;
-    connection.send(WELCOME);
-    connection.establish();
-  }
-
-  /** Returns whether views of `payload` are still in use. */
-  private hear(speaker: NodeIdentity, payload: Uint8Array): boolean {
-    const handler = this.deps.handler();
-    handler.admitPeer(speaker);
-    const { messages, control } = controlFrameIn(payload);
-    if (messages.length > 0) handler.onPeerMessages(messages);
-    for (const message of control) handler.onControl(senderOf(speaker), message);
-    return messages.some(hasViews);
-  }
+function payloadOf({ type, payload }: Frame, expected: Frame['type']): Uint8Array {
+  if (type !== expected) throw new MalformedBytes(`a frame of type ${type} where none is expected`);
+  return payload;
 }
 
 export class ControlFrames extends FrameCollector {

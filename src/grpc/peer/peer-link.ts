@@ -7,12 +7,15 @@
 import type { Client, ClientWritableStream } from '@grpc/grpc-js';
 import { isHeartbeatMessage, type ControlMessage } from '../../actors/control/control-message.js';
 import type { PeerAddress } from '../../actors/control/ports.js';
+import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, DcacheError, UnsafeAddress, type ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { featuresOf } from '../../compat/features.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
 import { encodeControlMessage } from '../../compat/control-message-codec.js';
+import { Reconnector, type BackoffRange } from '../../net/backoff.js';
+import { deferredFlush } from '../../net/deferred-flush.js';
 import { encodePeerMessage } from '../../raft/message-codec.js';
 import type { PeerMessage } from '../../raft/messages.js';
 import type { Dialer } from '../../security/dialer.js';
@@ -42,13 +45,7 @@ const BROKEN_CODES: ReadonlySet<ErrorCode> = new Set([
   'SHUTTING_DOWN',
 ]);
 
-/** The reconnect backoff. It doubles with each attempt, with a random jitter factor of 0.5 to 1.5. */
-export interface PeerPauses {
-  readonly firstMs: number;
-  readonly longestMs: number;
-}
-
-export const PEER_PAUSES: PeerPauses = { firstMs: 50, longestMs: 1_000 };
+export const PEER_PAUSES: BackoffRange = { firstPauseMs: 50, longestPauseMs: 1_000 };
 
 export interface PeerLinkListener {
   speaker(): NodeIdentity;
@@ -68,28 +65,22 @@ const EMPTY_BATCH: RaftMessages = { speaker: undefined, messages: [], control: [
 export class PeerLink {
   readonly peer: PeerAddress;
   private readonly listener: PeerLinkListener;
-  private readonly pauses: PeerPauses;
+  private readonly reconnector: Reconnector;
   private readonly dialer: Dialer;
   private client: Client | undefined;
   private lanes: Lanes | undefined;
   /** The open lanes, including those still connecting. */
   private opened: readonly Lane[] = [];
   private linksNotMade = 0;
-  private pauseMs: number;
   /** The peer's last refusal. It is reported once, regardless of the number of retries. */
   private refusal = '';
-  /** Set while this end waits to reconnect. */
-  private retry: NodeJS.Timeout | undefined;
-  /** The last peer incarnation whose handshake cut the backoff short, and when that happened. */
-  private hurried: { readonly incarnation: number; readonly atMs: number } | undefined;
   private closed = false;
 
-  constructor(peer: PeerAddress, listener: PeerLinkListener, pauses: PeerPauses, dialer: Dialer) {
+  constructor(peer: PeerAddress, listener: PeerLinkListener, pauses: BackoffRange, dialer: Dialer) {
     this.dialer = dialer;
     this.peer = peer;
     this.listener = listener;
-    this.pauses = pauses;
-    this.pauseMs = pauses.firstMs;
+    this.reconnector = new Reconnector(pauses, eventLoopScheduler, () => void this.connect());
     void this.connect();
   }
 
@@ -109,32 +100,18 @@ export class PeerLink {
     this.lanes?.urgent.sendControl(message);
   }
 
-  /**
-   * Ends the backoff, because a handshake from that incarnation of the peer shows that it is reachable. This happens at
-   * most once per incarnation within the maximum backoff; otherwise two nodes that refuse each other's messages would
-   * trigger each other endlessly.
-   */
   resetBackoff(incarnation: number): void {
-    if (this.retry === undefined) return;
-    const nowMs = performance.now();
-    const { hurried } = this;
-    if (hurried?.incarnation === incarnation && nowMs - hurried.atMs < this.pauses.longestMs) return;
-    this.hurried = { incarnation, atMs: nowMs };
-    this.pauseMs = this.pauses.firstMs;
-    clearTimeout(this.retry);
-    void this.connect();
+    if (this.client === undefined) this.reconnector.onPeerSeen(incarnation);
   }
 
   close(): void {
     this.closed = true;
-    clearTimeout(this.retry);
-    this.retry = undefined;
+    this.reconnector.cancel();
     this.hangUp();
   }
 
   /** Makes one connection attempt. Never rejects. */
   private async connect(): Promise<void> {
-    this.retry = undefined;
     const client = openChannel(this.peer.controlAddress, LIMITS.maxPeerMessageBytes, this.dialer);
     this.client = client;
     try {
@@ -144,7 +121,7 @@ export class PeerLink {
       const links = knowsLinks && this.client === client ? await this.openLinks(client) : undefined;
       if (this.closed || this.client !== client) return;
       this.lanes = links ?? this.openStreams(client);
-      this.pauseMs = this.pauses.firstMs;
+      this.reconnector.reset();
       this.linksNotMade = 0;
       this.refusal = '';
       this.listener.onConnected(this.peer);
@@ -167,9 +144,8 @@ export class PeerLink {
   /** Returns undefined if the links could not be established although the peer responds over gRPC. */
   private async openLinks(client: Client): Promise<Lanes | undefined> {
     const { controlAddress } = this.peer;
-    const address = parseAddress(controlAddress);
-    if (address === undefined) return undefined;
-    const open = (): ControlSendQueue => new ControlSendQueue(address, this.listener.speaker(), this.dialer);
+    if (parseAddress(controlAddress) === undefined) return undefined;
+    const open = (): ControlSendQueue => new ControlSendQueue(controlAddress, this.listener.speaker(), this.dialer);
     const lanes = { urgent: open(), bulk: open() };
     const links = Object.values(lanes);
     this.opened = links;
@@ -200,15 +176,14 @@ export class PeerLink {
     const { code, message } =
       error instanceof DcacheError ? error : asDcacheError(fromGrpcError(error, this.peer.nodeId));
     // One that starts or stops may end a connection as well, but not again and again.
-    const isUnsafe = error instanceof UnsafeAddress && this.pauseMs >= this.pauses.longestMs;
+    const isUnsafe = error instanceof UnsafeAddress && this.reconnector.isAtLongest;
     const refused = !BROKEN_CODES.has(code) || isUnsafe;
     if (refused && message !== this.refusal) {
       this.refusal = message;
       this.listener.onRefused(this.peer, message);
     }
     this.listener.onBroken(this.peer);
-    this.retry = setTimeout(() => void this.connect(), this.pauseMs * (0.5 + Math.random()));
-    this.pauseMs = Math.min(this.pauses.longestMs, this.pauseMs * 2);
+    this.reconnector.schedule();
   }
 
   /**
@@ -235,6 +210,7 @@ class StreamLane implements Lane {
   private readonly speaker: () => NodeIdentity;
   private readonly messages: Uint8Array[] = [];
   private readonly control: ControlMessage[] = [];
+  private readonly flushLater = deferredFlush(queueMicrotask, () => this.flush());
 
   constructor(client: Client, speaker: () => NodeIdentity, onBroken: (error: Error) => void) {
     this.speaker = speaker;
@@ -259,10 +235,6 @@ class StreamLane implements Lane {
 
   close(): void {
     this.stream.cancel();
-  }
-
-  private flushLater(): void {
-    if (this.messages.length + this.control.length === 0) queueMicrotask(() => this.flush());
   }
 
   private flush(): void {

@@ -10,10 +10,11 @@ import { MalformedBytes } from '../../base/byte-reader.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
+import type { Link } from '../../net/link.js';
 import { decodePeerMessage } from '../../raft/message-codec.js';
 import { OPEN_PORT, type PortGuard } from '../../security/port-guard.js';
 import { createGrpcServer } from '../channel.js';
-import { ControlReceiver } from './control-link.js';
+import { acceptControlLink } from './control-link.js';
 import { readControlMessage } from './control-messages.js';
 import { bindGrpcServer, closeGrpcServer, hangUpGrpcServer } from '../server-connections.js';
 import {
@@ -43,7 +44,7 @@ export class PeerServer {
   private handler: PeerHandler | undefined;
   /** One function per open message stream, which closes that stream. */
   private readonly streams = new Set<(error: DcacheError) => void>();
-  private readonly links = new Set<ControlReceiver>();
+  private readonly links = new Set<Link>();
 
   constructor(
     logger: Logger,
@@ -97,7 +98,7 @@ export class PeerServer {
   }
 
   private takeLink(socket: Socket): void {
-    const link: ControlReceiver = new ControlReceiver(socket, {
+    const link: Link = acceptControlLink(socket, {
       handler: () => this.ready(),
       // A refused peer learns the reason at its next handshake.
       onRefused: (error) => {

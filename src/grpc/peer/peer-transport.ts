@@ -4,20 +4,21 @@ import type { JoinAnswer, PeerAddress, PeerHandler, PeerTransport } from '../../
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
+import type { BackoffRange } from '../../net/backoff.js';
 import type { PeerMessage, SnapshotMessage } from '../../raft/messages.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { openChannel, whyUnsafe } from '../channel.js';
 import { greetPeer, joinThrough } from './peer-calls.js';
 import { streamSnapshot } from './snapshot-stream.js';
-import { PEER_PAUSES, PeerLink, type PeerLinkListener, type PeerPauses } from './peer-link.js';
+import { PEER_PAUSES, PeerLink, type PeerLinkListener } from './peer-link.js';
 
 export class GrpcPeerTransport implements PeerTransport {
   private readonly dialer: Dialer;
-  private readonly pauses: PeerPauses;
+  private readonly pauses: BackoffRange;
   private readonly links = new Map<number, PeerLink>();
   private handler: PeerHandler | undefined;
 
-  constructor(dialer: Dialer = PLAIN, pauses: PeerPauses = PEER_PAUSES) {
+  constructor(dialer: Dialer = PLAIN, pauses: BackoffRange = PEER_PAUSES) {
     this.dialer = dialer;
     this.pauses = pauses;
   }

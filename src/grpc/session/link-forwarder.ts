@@ -8,19 +8,18 @@
  * order; those on the other path may overtake them.
  */
 import type { Forwarder } from '../../actors/data/request-router.js';
-import type { DataPeer } from '../../actors/ecc/ports.js';
 import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
 import { parseAddress } from '../../base/address.js';
 import type { Logger } from '../../base/log.js';
 import type { Counter, Metrics } from '../../base/metrics.js';
+import { LinkPool } from '../../net/link-pool.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
-import type { ConnectionTimings } from '../../net/connection.js';
+import type { LinkTimings, LinkEnd } from '../../net/link.js';
 import { DEFAULT_TIMINGS } from '../../links/data/data-links.js';
-import { handshakeFrame, type LinkSelf, readHandshake, refuseHandshake } from '../../net/handshake.js';
+import { type LinkSelf, nodeIntroduction, clientIntroduction, type Introduction } from '../../net/handshake.js';
 import { SessionForwarder } from './session-forwarder.js';
 import { type Dialer, PLAIN } from '../../security/dialer.js';
-import { RpcClient, type Introduction, type LinkEnd } from '../../links/forwarding/rpc-client.js';
-import { clientIntroduction } from '../../links/forwarding/client-link.js';
+import { RpcClient } from '../../links/forwarding/rpc-client.js';
 import { isSmall } from '../../links/forwarding/kv-frames.js';
 
 /** The backoff after a link closes or fails to open. */
@@ -41,7 +40,7 @@ export interface LinkForwarderOptions {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly scheduler?: Scheduler;
-  readonly timings?: ConnectionTimings;
+  readonly timings?: LinkTimings;
   readonly dialer?: Dialer;
 }
 
@@ -49,18 +48,15 @@ export class LinkForwarder implements Forwarder {
   private readonly self: LinkSelf | ClientSelf;
   private readonly logger: Logger;
   private readonly scheduler: Scheduler;
-  private readonly timings: ConnectionTimings;
+  private readonly timings: LinkTimings;
   private readonly dialer: Dialer;
   private readonly sessions: SessionForwarder;
-  /** The links by client address, including those still connecting. */
-  private readonly links = new Map<string, RpcClient>();
-  /** The earliest time at which a link may be opened again, by client address. */
-  private readonly pausedUntilMs = new Map<string, number>();
+  /** The links by client address. */
+  private readonly links: LinkPool<RpcClient>;
   /** The reason for the last refusal of a link, by client address. It is reported once. */
   private readonly refusals = new Map<string, string>();
   private readonly byLink: Counter;
   private readonly bySession: Counter;
-  private closed = false;
 
   constructor({
     self,
@@ -75,18 +71,21 @@ export class LinkForwarder implements Forwarder {
     this.scheduler = scheduler;
     this.timings = timings;
     this.dialer = dialer;
+    this.links = new LinkPool(
+      () => scheduler.nowMs(),
+      (address) => this.dial(address),
+    );
     this.sessions = new SessionForwarder(() => self.clusterId(), dialer);
     this.byLink = metrics.counter('forwardedRequests', { way: 'link' });
     this.bySession = metrics.counter('forwardedRequests', { way: 'session' });
   }
 
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
-    const link = this.links.get(clientAddress);
+    const link = this.links.to(clientAddress);
     if (link?.isReady === true && isSmall(request)) {
       this.byLink.add();
       return link.ask(request, timeoutMs, caller);
     }
-    if (link === undefined) this.maybeLink(clientAddress);
     this.forwardBySession(clientAddress, request, timeoutMs, caller);
   }
 
@@ -95,8 +94,7 @@ export class LinkForwarder implements Forwarder {
   }
 
   close(): void {
-    this.closed = true;
-    for (const link of this.links.values()) link.close();
+    for (const link of this.links.stop()) link.close();
     this.sessions.close();
   }
 
@@ -105,15 +103,11 @@ export class LinkForwarder implements Forwarder {
     this.sessions.forward(clientAddress, request, timeoutMs, caller);
   }
 
-  private maybeLink(clientAddress: string): void {
-    const nowMs = this.scheduler.nowMs();
-    if (nowMs < (this.pausedUntilMs.get(clientAddress) ?? 0)) return;
-    const endpoint = this.endpointOf(clientAddress);
-    const address = parseAddress(endpoint?.address ?? '');
-    if (endpoint === undefined || address === undefined || this.closed) return;
-    const { introduction } = endpoint;
-    for (const link of this.links.values()) if (link.lastUsedMs < nowMs - UNUSED_MS) link.close();
-    const link = new RpcClient(address, {
+  private dial(clientAddress: string): RpcClient | undefined {
+    const introduction = this.introductionTo(clientAddress);
+    if (introduction === undefined || parseAddress(introduction.address) === undefined) return undefined;
+    for (const link of this.links.all) if (link.lastUsedMs < this.scheduler.nowMs() - UNUSED_MS) link.close();
+    return new RpcClient({
       introduction,
       scheduler: this.scheduler,
       timings: this.timings,
@@ -122,36 +116,21 @@ export class LinkForwarder implements Forwarder {
         this.forwardBySession(clientAddress, request, timeoutMs, caller);
       },
       onOver: (end) => {
-        this.links.delete(clientAddress);
-        this.pausedUntilMs.set(clientAddress, this.scheduler.nowMs() + PAUSE_MS);
+        this.links.onClosed(clientAddress, PAUSE_MS);
         this.note(clientAddress, introduction.name, end);
       },
     });
-    this.links.set(clientAddress, link);
   }
 
-  /** Returns the endpoint at which the node accepts links, or undefined if it has not announced one. */
-  private endpointOf(address: string): { readonly address: string; readonly introduction: Introduction } | undefined {
+  /** Returns undefined if the node has not announced that it accepts links. */
+  private introductionTo(address: string): Introduction | undefined {
     const { self, sessions } = this;
     if ('clientAddress' in self) {
-      const guest = { clusterId: self.clusterId(), authorization: '', address: self.clientAddress };
-      return sessions.takesLinks(address) ? { address, introduction: clientIntroduction(address, guest) } : undefined;
+      const identity = { clusterId: self.clusterId(), address: self.clientAddress };
+      return sessions.takesLinks(address) ? clientIntroduction('client', address, identity) : undefined;
     }
     const peer = sessions.linkPeer(address);
-    return peer && { address: peer.dataAddress, introduction: this.introductionTo(self, peer) };
-  }
-
-  private introductionTo(self: LinkSelf, { nodeId, dataAddress }: DataPeer): Introduction {
-    return {
-      name: nodeId,
-      greeting: handshakeFrame(self, nodeId, 'forwarding'),
-      type: 'forwarding',
-      refuse: (answer) => {
-        const greeting = readHandshake(answer);
-        if (greeting.nodeId === nodeId) return refuseHandshake(self, greeting);
-        return { reason: 'node', message: `${dataAddress} should be ${nodeId}, but is ${greeting.nodeId}` };
-      },
-    };
+    return peer && nodeIntroduction('forwarding', self, peer);
   }
 
   private note(clientAddress: string, peer: string, { type, cause }: LinkEnd): void {

@@ -19,6 +19,8 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
 import { isNodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
+import { deferredFlush } from '../../net/deferred-flush.js';
+import { RpcChannel, type RpcCall, GRACE_MS } from '../../net/rpc-channel.js';
 import { largeValueOf, requestBytes, type KvReply, type KvRequest } from '../../store/requests.js';
 import type { Topology } from '../../service/topology.js';
 import { FirstCluster, type ClusterBond } from '../cluster-bond.js';
@@ -26,10 +28,9 @@ import { BatchPacer } from './batch-pacer.js';
 import type { ByteBudget } from '../../net/byte-budget.js';
 import { onAbort } from '../../system/abort-listeners.js';
 import { CLIENT_LINK_VERSION } from '../../links/forwarding/kv-frames.js';
-import { nowMs, setImmediate } from '../../system/real-timers.js';
+import { nowMs, setImmediate, realScheduler } from '../../system/real-timers.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { openChannel, waitUntilReady } from '../channel.js';
-import { DeadlineSweeps } from './deadline-sweeps.js';
 import {
   KvDefinition,
   type KvReply as WireKvReply,
@@ -47,8 +48,6 @@ import { fromGrpcError, REFUSED } from '../status.js';
 import { OutgoingValues } from './value-pieces.js';
 
 const METHODS = serviceDefinition(KvDefinition);
-/** A node replies within the request's own timeout; this extra time covers the round trip. */
-const GRACE_MS = 100;
 const CONNECT_TIMEOUT_MS = 1_000;
 
 /** The errors with which a node refuses a session: the password is wrong, or cannot be checked right now. */
@@ -56,14 +55,11 @@ const AT_THE_DOOR: ReadonlySet<ErrorCode> = new Set(['NOT_AUTHENTICATED', 'OVERL
 
 type Stream = ClientDuplexStream<SessionRequest, SessionResponse>;
 
-interface Open {
-  readonly id: number;
+interface Open extends RpcCall {
   readonly request: KvRequest;
   readonly timeoutMs: number;
   /** The start time on the clock of real-timers.ts, which all times in this file use. */
   readonly startedAtMs: number;
-  /** The time at which this end gives up. */
-  readonly deadlineMs: number;
   readonly forwarded: boolean;
   /** Whether the entire request has been written to a connected stream, so that the node may execute it. */
   mayHaveApplied: boolean;
@@ -80,14 +76,19 @@ interface Open {
 
 export class SessionClient {
   readonly address: string;
-  private readonly open = new Map<number, Open>();
+  private readonly calls = new RpcChannel<Open>({
+    scheduler: realScheduler,
+    sweepMs: 20,
+    reusesIds: false,
+    onTimeout: (open) => this.fail(open, this.timeoutOf(open)),
+  });
   private queue: Open[] = [];
   /**
    * Requests with large values. They wait until the node has said whether it accepts pieces, and then until they fit
    * the budget.
    */
   private largeQueue: Open[] = [];
-  /** The number of requests in `open` that the node may know of; at most maxRequestsPerSession. */
+  /** The number of requests in `calls` that the node may know of; at most maxRequestsPerSession. */
   private sentRequests = 0;
   /** The sum of `largeBytes` over all requests; at most maxAnnouncedBytes, unless it is a single value. */
   private largeBytes = 0;
@@ -109,15 +110,10 @@ export class SessionClient {
   private quiet: QuietConnection | undefined;
   private connecting = false;
   private blocked = false;
-  private flushScheduled = false;
+  private readonly flushLater = deferredFlush(setImmediate, () => this.flush());
   private readonly pacer = new BatchPacer(() => {
     if (this.stream !== undefined) this.writeQueue(this.stream);
   });
-  private readonly sweeps = new DeadlineSweeps({
-    heardAtMs: () => this.heardAtMs,
-    sweep: (now) => this.giveUpLate(now),
-  });
-  private nextId = 1;
   private closed = false;
   private readonly onTopology: (topology: Topology) => void;
   private readonly bond: ClusterBond;
@@ -150,7 +146,7 @@ export class SessionClient {
 
   /** The number of requests awaiting a reply. */
   get pending(): number {
-    return this.open.size;
+    return this.calls.pending;
   }
 
   /**
@@ -176,10 +172,10 @@ export class SessionClient {
   ): void {
     if (this.closed) return reject(new DcacheError('SHUTTING_DOWN', 'the client is closed'));
     if (signal?.aborted === true) return reject(abortError({ request, mayHaveApplied: false }));
-    const id = this.nextId++;
     const startedAtMs = nowMs();
     const open: Open = {
-      id,
+      id: 0,
+      sequence: 0,
       request,
       timeoutMs,
       startedAtMs,
@@ -193,11 +189,10 @@ export class SessionClient {
       reject,
       forgetSignal: signal && onAbort(signal, () => this.fail(open, abortError(open))),
     };
-    this.open.set(id, open);
+    this.calls.add(open);
     if (largeValueOf(request) === undefined) this.queue.push(open);
     else this.largeQueue.push(open);
     this.flushLater();
-    this.sweeps.begin();
   }
 
   /** Whether a request would be sent immediately. */
@@ -228,18 +223,9 @@ export class SessionClient {
     this.stream = undefined;
     this.queue = [];
     this.largeQueue = [];
-    for (const open of this.open.values()) this.fail(open, brokenError(open, 'the client was closed'));
+    for (const open of this.calls.select()) this.fail(open, brokenError(open, 'the client was closed'));
     stream?.end();
     client?.close();
-  }
-
-  private flushLater(): void {
-    if (this.flushScheduled) return;
-    this.flushScheduled = true;
-    setImmediate(() => {
-      this.flushScheduled = false;
-      this.flush();
-    });
   }
 
   private flush(): void {
@@ -267,7 +253,7 @@ export class SessionClient {
       const bytes = largeValueOf(next.request)?.length ?? 0;
       if (this.largeBytes > 0 && this.largeBytes + bytes > LIMITS.maxAnnouncedBytes) break;
       taken++;
-      if (!this.open.has(next.id)) continue;
+      if (!this.calls.isPending(next)) continue;
       next.largeBytes = bytes;
       this.largeBytes += bytes;
       this.queue.push(next);
@@ -288,7 +274,7 @@ export class SessionClient {
       const size = requestBytes(next.request);
       if (this.room === 0 || (batch.length > 0 && bytes + size > LIMITS.maxSessionBatchBytes)) break;
       taken++;
-      if (!this.open.has(next.id)) continue;
+      if (!this.calls.isPending(next)) continue;
       const value = this.pieceBytes === 0 ? undefined : largeValueOf(next.request);
       bytes += size - (value?.length ?? 0);
       this.sentRequests++;
@@ -335,7 +321,7 @@ export class SessionClient {
     if (this.sendingPiece || this.stream !== stream) return;
     const piece = this.outgoing.next();
     if (piece === undefined) return;
-    const open = this.open.get(piece.id);
+    const open = this.calls.get(piece.id);
     if (piece.isLast && open !== undefined) open.mayHaveApplied = true;
     const { id, data } = piece;
     this.sendingPiece = true;
@@ -383,6 +369,7 @@ export class SessionClient {
     let heard = false;
     stream.on('data', (batch: SessionResponse) => {
       quiet.heard();
+      this.calls.onRead();
       this.heardAtMs = nowMs();
       if (this.stream === stream && !this.bond.accepts(batch.topology?.clusterId ?? '')) return this.onStranger(stream);
       if (this.stream === stream && !heard) this.onFirst(batch);
@@ -442,7 +429,7 @@ export class SessionClient {
   }
 
   private onReply({ id, reply, valueBytes }: WireKvReply): void {
-    const open = this.open.get(id);
+    const open = this.calls.get(id);
     if (open === undefined) {
       if (valueBytes > 0) this.forget(id); // it has timed out here
       return;
@@ -457,7 +444,7 @@ export class SessionClient {
   }
 
   private onPiece(id: number, data: Uint8Array): void {
-    const open = this.open.get(id);
+    const open = this.calls.get(id);
     if (open === undefined) return;
     try {
       const answer = this.downloads.onPiece(id, data);
@@ -481,7 +468,7 @@ export class SessionClient {
     this.stream = undefined;
     this.grants = [];
     this.givenUp = [];
-    for (const open of [...this.open.values()]) {
+    for (const open of this.calls.select()) {
       if (open.mayHaveApplied || open.announced) this.fail(open, errorFor(open));
     }
     this.flushLater();
@@ -503,8 +490,7 @@ export class SessionClient {
     open.forgetSignal?.();
     if (open.announced) this.outgoing.drop(open.id);
     this.downloads.drop(open.id);
-    const isFirst = this.open.delete(open.id);
-    if (!isFirst) return false;
+    if (!this.calls.finish(open)) return false;
     this.pacer.onSettled(open.batch);
     if (open.mayHaveApplied || open.announced) this.sentRequests--;
     this.largeBytes -= open.largeBytes;
@@ -517,14 +503,6 @@ export class SessionClient {
     if (this.stream === undefined) return;
     this.givenUp.push(id);
     this.flushLater();
-  }
-
-  /** Times out overdue requests. Returns whether any requests remain. */
-  private giveUpLate(now: number): boolean {
-    for (const open of this.open.values()) {
-      if (open.deadlineMs <= now) this.fail(open, this.timeoutOf(open));
-    }
-    return this.open.size > 0;
   }
 
   private timeoutOf(open: Open): DcacheError {

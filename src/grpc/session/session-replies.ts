@@ -6,6 +6,7 @@
  * requests.
  */
 import { LIMITS } from '../../base/limits.js';
+import { deferredFlush } from '../../net/deferred-flush.js';
 import type { KvReply } from '../../store/requests.js';
 import { CLIENT_LINK_VERSION } from '../../links/forwarding/kv-frames.js';
 import type { KvReply as WireKvReply, SessionResponse } from '../generated/dcache/v1/kv.js';
@@ -50,7 +51,6 @@ export class SessionReplies {
   /** The id of the request whose piece the stream has not accepted yet. */
   private sending: number | undefined;
   private isSendingInVain = false;
-  private flushScheduled = false;
   private closed = false;
 
   /**
@@ -128,14 +128,7 @@ export class SessionReplies {
     this.timers.clear();
   }
 
-  flushLater(): void {
-    if (this.flushScheduled) return;
-    this.flushScheduled = true;
-    setImmediate(() => {
-      this.flushScheduled = false;
-      this.flush();
-    });
-  }
+  readonly flushLater = deferredFlush(setImmediate, () => this.flush());
 
   private push(reply: WireKvReply): void {
     this.replies.push(reply);

@@ -10,40 +10,30 @@ import { parseAddress } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Incarnation, NodeId } from '../../base/ids.js';
-import { BufferPool, USUAL_BUFFER_LIMITS } from '../../base/buffer-pool.js';
+import { BufferPool } from '../../base/buffer-pool.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { GroupMember } from '../../cluster/map/cluster-map.js';
 import { NEWEST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
-import { featuresOf } from '../../compat/features.js';
-import { dataMessageBytes } from '../../replication/message-codec.js';
-import { type DataMessage, isBulk } from '../../replication/messages.js';
+import type { DataMessage } from '../../replication/messages.js';
 import { AcceptedSockets } from '../../net/accepted-sockets.js';
 import { type Security, UNPROTECTED } from '../../security/node-security.js';
 import type { PortGuard } from '../../security/port-guard.js';
-import { Connection } from '../../net/connection.js';
-import { type Frame, LinkFault } from '../../net/frame.js';
+import { Link } from '../../net/link.js';
+import { unexpectedFrame } from '../../net/frame.js';
 import {
   handshakeFrame,
-  type HandshakeType,
   type LinkSelf,
   readHandshake,
-  readRefusal,
-  type Refusal,
-  refusalFrame,
   refuseHandshake,
   refuseVersion,
+  MAX_HANDSHAKE_BYTES,
+  type Refusal,
 } from '../../net/handshake.js';
-import { InboundLink, type LinkDeps, type LinkTimings, type OnForwarding } from './inbound-link.js';
+import { InboundLink, type LinkDeps, type DataLinkTimings, type OnForwarding } from './inbound-link.js';
 import { LinkRecord } from './link-record.js';
-import { frameOf, framesOf } from './message-frames.js';
-
-/**
- * Above this size, messages are sent without waiting for the end of the event-loop iteration, because the receiver
- * handles a frame in one piece.
- */
-const GATHERED_BYTES = 128 * 1024;
+import { OutboundLink } from './outbound-link.js';
 
 export interface DataLinksOptions {
   /** The host:port to listen on. The default is loopback with any free port. */
@@ -62,13 +52,13 @@ export interface DataLinksOptions {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly scheduler?: Scheduler;
-  readonly timings?: LinkTimings;
+  readonly timings?: DataLinkTimings;
   /** How nodes authenticate each other. If it is omitted, they do not. */
   readonly security?: Pick<Security, 'dialer' | 'guardNodes'>;
 }
 
 /** The default timings. A peer that silently disappears is given up after four keepalive intervals. */
-export const DEFAULT_TIMINGS: LinkTimings = {
+export const DEFAULT_TIMINGS: DataLinkTimings = {
   keepaliveMs: 750,
   greetingMs: 2_000,
   firstPauseMs: 50,
@@ -81,11 +71,9 @@ export class SocketDataLinks implements DataLinks {
   private readonly deps: LinkDeps;
   /** The inbound link for each peer, on which its messages arrive. */
   private readonly inbound = new Map<NodeId, InboundLink>();
-  /** The accepted links, including those that have not completed the handshake. */
-  private readonly accepted = new Set<OutboundLink>();
   private readonly sockets = new AcceptedSockets();
   /** The newest outbound link for each node. */
-  private readonly outbound = new Map<NodeId, { readonly link: OutboundLink; readonly to: GroupMember }>();
+  private readonly outbound = new Map<NodeId, OutboundLink>();
   private closed = false;
 
   /** For use by openDataLinks. `server` must not be listening yet. */
@@ -124,15 +112,16 @@ export class SocketDataLinks implements DataLinks {
   }
 
   send(to: NodeId, message: DataMessage): void {
-    this.outbound.get(to)?.link.send(message);
+    this.outbound.get(to)?.send(message);
   }
 
   backlogBytes(to: NodeId): number {
-    return this.outbound.get(to)?.link.backlogBytes ?? 0;
+    return this.outbound.get(to)?.backlogBytes ?? 0;
   }
 
   connectedTo(nodeId: NodeId): Incarnation | undefined {
-    return this.outbound.get(nodeId)?.link.connectedTo?.incarnation;
+    const outbound = this.outbound.get(nodeId);
+    return outbound?.link.isOpen === true ? outbound.to.incarnation : undefined;
   }
 
   /** Closes all connections immediately. Queued messages are dropped, and the handler receives no more calls. */
@@ -140,25 +129,51 @@ export class SocketDataLinks implements DataLinks {
     this.closed = true;
     const stopped = new Promise<void>((resolve) => this.server.close(() => resolve()));
     for (const link of this.inbound.values()) link.close(true);
-    for (const link of this.accepted) link.close();
+    for (const { link } of this.outbound.values()) link.close();
     this.inbound.clear();
     await this.sockets.end(0);
     await stopped;
   }
 
   private accept(socket: Socket): void {
-    const link = new OutboundLink(socket, this.deps, {
-      onGreeted: (greeted, to) => this.onGreeted(greeted, to),
-      onClosed: (ended, to) => this.onSpeakingClosed(ended, to),
+    const { self, timings, scheduler, onForwarding } = this.deps;
+    let peer = socket.remoteAddress ?? 'an unknown address';
+    const link: Link = Link.accept({
+      socket,
+      timings,
+      scheduler,
+      maxHandshakeBytes: MAX_HANDSHAKE_BYTES,
+      versionRefusal: refuseVersion(self),
+      onHandshake: ({ type, payload }) => {
+        if (type !== 'greeting' && type !== 'forwarding') throw unexpectedFrame(type);
+        if (this.closed) return link.close();
+        const handshake = readHandshake(payload);
+        const { nodeId, incarnation } = handshake;
+        peer = nodeId;
+        const refusal = refuseHandshake(self, handshake);
+        if (refusal !== undefined) return link.refuse(refusal);
+        if (type === 'greeting') return this.admit(link, { nodeId, incarnation });
+        const protocol = onForwarding?.(link, { nodeId, incarnation });
+        if (protocol === undefined) link.close();
+        else link.admit(handshakeFrame(self, nodeId, type), protocol);
+      },
+      onRefused: (refusal) => this.noteRefusal(peer, refusal),
+      onClosed: ({ fault }) => fault && this.deps.record.noteFault(peer, fault),
     });
-    this.accepted.add(link);
     if (this.closed) link.close();
   }
 
   /** A peer that reconnects has lost its earlier connection, even if this node has not noticed yet. */
-  private onGreeted(link: OutboundLink, to: GroupMember): void {
+  private admit(link: Link, to: GroupMember): void {
+    const outbound = new OutboundLink(link, to, this.deps, ({ fault }) => {
+      if (fault !== undefined) this.deps.record.noteFault(to.nodeId, fault);
+      if (this.outbound.get(to.nodeId)?.link !== link) return;
+      this.outbound.delete(to.nodeId);
+      if (!this.closed) this.deps.handler.onDisconnected(to);
+    });
+    link.admit(handshakeFrame(this.deps.self, to.nodeId), outbound);
     const before = this.outbound.get(to.nodeId);
-    this.outbound.set(to.nodeId, { link, to });
+    this.outbound.set(to.nodeId, outbound);
     if (before !== undefined) {
       before.link.close();
       this.deps.handler.onDisconnected(before.to);
@@ -167,11 +182,12 @@ export class SocketDataLinks implements DataLinks {
     this.inbound.get(to.nodeId)?.resetBackoff(to);
   }
 
-  private onSpeakingClosed(link: OutboundLink, to: GroupMember | undefined): void {
-    this.accepted.delete(link);
-    if (to === undefined || this.outbound.get(to.nodeId)?.link !== link) return;
-    this.outbound.delete(to.nodeId);
-    if (!this.closed) this.deps.handler.onDisconnected(to);
+  private noteRefusal(peer: string, { reason, message }: Refusal): void {
+    const { record } = this.deps;
+    record.countRefusal(reason);
+    const fields = { peer, reason, refusal: message };
+    if (reason === 'not-founded') record.logger.debug(fields, 'an incoming data link was refused');
+    else record.warn(`${peer} ${reason}`, fields, 'an incoming data link was refused');
   }
 }
 
@@ -216,167 +232,4 @@ function listenError(error: NodeJS.ErrnoException, listen: string): DcacheError 
     `cannot listen on ${listen} (${error.message}); choose another with --data-listen`,
     { cause: error },
   );
-}
-
-/** Is notified when a link is established and when it closes. */
-interface OutboundLinkListener {
-  /**
-   * Called when the link has completed the handshake and was admitted. It replaces any earlier link of the same node.
-   */
-  onGreeted(link: OutboundLink, to: GroupMember): void;
-  /** Called once, also for links of another kind. `to` is the peer, if it completed the handshake. */
-  onClosed(link: OutboundLink, to: GroupMember | undefined): void;
-}
-
-/**
- * The link on which this node sends to one peer, over a connection that the peer has dialed. The peer is unknown until
- * its handshake, and a connection whose handshake asks for a forwarding link is handed off. All messages of one
- * event-loop iteration travel in one frame, or in a few if they are large. Bulk messages, whose bytes are borrowed, are
- * written immediately in their own frames.
- */
-class OutboundLink {
-  private readonly deps: LinkDeps;
-  private readonly listener: OutboundLinkListener;
-  private readonly connection: Connection;
-  private readonly remoteHost: string;
-  private to: GroupMember | undefined;
-  private outbox: DataMessage[] = [];
-  private outboxBytes = 0;
-  /** The cluster version for which `joinsPartitions` was looked up. Caching it keeps the lookup off the write path. */
-  private framedForVersion = 0;
-  private joinsPartitions = false;
-
-  constructor(socket: Socket, deps: LinkDeps, listener: OutboundLinkListener) {
-    this.deps = deps;
-    this.listener = listener;
-    this.remoteHost = socket.remoteAddress ?? 'an unknown address';
-    this.connection = new Connection(socket, deps.timings, deps.scheduler, {
-      onFrames: (frames) => this.onFrames(frames),
-      farewell: ({ reason }) => (reason === 'version' ? refusalFrame(refuseVersion(deps.self)) : undefined),
-      onClosed: (fault) => this.onClosed(fault),
-    });
-  }
-
-  /** The member that receives what is sent, or undefined if not connected. */
-  get connectedTo(): GroupMember | undefined {
-    return this.connection.isOpen ? this.to : undefined;
-  }
-
-  get backlogBytes(): number {
-    return this.connectedTo === undefined ? 0 : this.outboxBytes + this.connection.backlogBytes;
-  }
-
-  send(message: DataMessage): void {
-    const { connectedTo } = this;
-    if (connectedTo === undefined) return;
-    const sizeBytes = dataMessageBytes(message);
-    assert(sizeBytes <= LIMITS.maxDataMessageBytes, 'a data message fits its bound');
-    const backlogBytes = this.outboxBytes + this.connection.backlogBytes + sizeBytes;
-    if (backlogBytes > LIMITS.maxLinkBacklogBytes) {
-      this.connection.fail(
-        new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes for ${connectedTo.nodeId}`),
-      );
-      return;
-    }
-    if (isBulk(message)) {
-      this.flush();
-      this.transmit([message], sizeBytes);
-      return;
-    }
-    // A log may drop an entry, and give its buffer back, before the outbox is encoded.
-    if (this.outbox.push(message) === 1) this.deps.buffers.pause();
-    this.outboxBytes += sizeBytes;
-    if (this.outboxBytes >= GATHERED_BYTES) this.flush();
-    else if (this.outbox.length === 1) this.deps.scheduler.whenGathered(this.flush);
-  }
-
-  close(): void {
-    this.connection.close();
-  }
-
-  private readonly flush = (): void => {
-    const { outbox, outboxBytes } = this;
-    if (outbox.length === 0) return;
-    this.outbox = [];
-    this.outboxBytes = 0;
-    this.transmit(outbox, outboxBytes);
-    this.deps.buffers.resume();
-  };
-
-  private transmit(messages: readonly DataMessage[], sizeBytes: number): void {
-    if (this.connectedTo === undefined) return;
-    const { buffers, record, clusterVersion } = this.deps;
-    const version = clusterVersion();
-    if (version !== this.framedForVersion) {
-      this.framedForVersion = version;
-      this.joinsPartitions = featuresOf(version).batchedAppends;
-    }
-    const framing = { buffers, joinsPartitions: this.joinsPartitions };
-    record.sent.messages.add(messages.length);
-    if (sizeBytes < USUAL_BUFFER_LIMITS.smallestBytes) {
-      const frame = frameOf(messages, sizeBytes, framing);
-      record.sent.bytes.add(frame.length);
-      return this.connection.send(frame);
-    }
-    for (const frame of framesOf(messages, framing)) {
-      record.sent.bytes.add(frame.length);
-      this.connection.send(frame, () => buffers.giveBack(frame));
-    }
-  }
-
-  private onFrames(frames: readonly Frame[]): boolean {
-    for (const { type, payload } of frames) {
-      if (type === 'refusal') {
-        this.noteRefusal(readRefusal(payload));
-        this.connection.close();
-        return true;
-      }
-      if ((type !== 'greeting' && type !== 'forwarding') || this.to !== undefined) {
-        throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
-      }
-      this.onGreeting(payload, type);
-      if (!this.connection.isOpen) return true;
-    }
-    return true;
-  }
-
-  private onGreeting(payload: Uint8Array, type: HandshakeType): void {
-    const { self } = this.deps;
-    const greeting = readHandshake(payload);
-    const refusal = refuseHandshake(self, greeting);
-    if (refusal !== undefined) {
-      this.noteRefusal(refusal, greeting.nodeId);
-      this.connection.closeWith(refusalFrame(refusal));
-      return;
-    }
-    this.to = { nodeId: greeting.nodeId, incarnation: greeting.incarnation };
-    if (type === 'forwarding') return this.handOn(this.to);
-    this.connection.send(handshakeFrame(self, greeting.nodeId));
-    this.connection.establish();
-    this.listener.onGreeted(this, this.to);
-  }
-
-  private handOn(from: GroupMember): void {
-    const { connection, deps } = this;
-    const heir = deps.onForwarding?.(connection, from);
-    if (heir === undefined) return connection.close();
-    connection.handTo(heir);
-    connection.send(handshakeFrame(deps.self, from.nodeId, 'forwarding'));
-    connection.establish();
-    this.listener.onClosed(this, undefined);
-  }
-
-  private noteRefusal({ reason, message }: Refusal, from: string = this.to?.nodeId ?? this.remoteHost): void {
-    const { record } = this.deps;
-    record.countRefusal(reason);
-    const fields = { peer: from, reason, refusal: message };
-    if (reason === 'not-founded') record.logger.debug(fields, 'an incoming data link was refused');
-    else record.warn(`${from} ${reason}`, fields, 'an incoming data link was refused');
-  }
-
-  private onClosed(fault: LinkFault | undefined): void {
-    const { to, deps } = this;
-    if (fault !== undefined) deps.record.noteFault(to?.nodeId ?? this.remoteHost, fault);
-    this.listener.onClosed(this, to);
-  }
 }

@@ -3,13 +3,12 @@
  * if they are large.
  */
 import { type BufferPool, withoutRecycling } from '../../base/buffer-pool.js';
-import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import { dataMessageBytes } from '../../replication/message-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
 import { decodeMessageBatch, encodeMessageBatch } from '../../replication/batch-codec.js';
-import { FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../../net/frame.js';
+import { FRAME_HEADER_BYTES, PAYLOAD_UNIT_BYTES, sealFrame, readPayload } from '../../net/frame.js';
 
 /** The space for the message count and padding. */
 const FRAMING_BYTES = 16;
@@ -62,14 +61,5 @@ export function frameOf(
  * LinkFault on invalid input.
  */
 export function messagesIn(payload: Uint8Array): DataMessage[] {
-  try {
-    const reader = new ByteReader(payload);
-    const messages = decodeMessageBatch(reader);
-    reader.align(PAYLOAD_UNIT_BYTES);
-    reader.end();
-    return messages;
-  } catch (error) {
-    if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
-    throw error;
-  }
+  return readPayload(payload, decodeMessageBatch);
 }

@@ -10,15 +10,14 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import type { Identity, AuthContext } from '../../service/access.js';
 import { NearSession } from '../../service/near/near-session.js';
-import { Connection, type ConnectionListener, type ConnectionTimings } from '../../net/connection.js';
-import { type Frame, LinkFault } from '../../net/frame.js';
+import { type LinkTimings, Link, type LinkProtocol } from '../../net/link.js';
+import { unexpectedFrame } from '../../net/frame.js';
 import {
   clientHandshakeFrame,
   type ClientHandshake,
   type ClientLinkType,
-  MAX_CLIENT_HANDSHAKE_BYTES,
   readClientHandshake,
-  refusalFrame,
+  MAX_CLIENT_HANDSHAKE_BYTES,
 } from '../../net/handshake.js';
 import { TO_HOLDER, TO_NODE } from '../near/near-codec.js';
 import { NearEnd } from '../near/near-link.js';
@@ -28,12 +27,12 @@ import { authContextWith } from '../../security/basic-login.js';
 import { ForwardingServer } from './forwarding-server.js';
 
 /** The timings allow for a client that is busy with other work for seconds. */
-const TIMINGS: ConnectionTimings = { keepaliveMs: 5_000, greetingMs: 2_000 };
+const TIMINGS: LinkTimings = { keepaliveMs: 5_000, greetingMs: 2_000 };
 
 export class ClientLinks {
   private readonly service: RpcServer;
   private readonly links: ForwardingServer;
-  private readonly nearLinks = new Set<Connection>();
+  private readonly nearLinks = new Set<Link>();
   private readonly pubSub: PubSub | undefined;
 
   /** @param pubSub Receives what other nodes publish. */
@@ -45,24 +44,27 @@ export class ClientLinks {
 
   take(socket: Socket, identity: Identity): void {
     const from = socket.remoteAddress ?? '';
-    const connection: Connection = new Connection(
+    const link: Link = Link.accept({
       socket,
-      TIMINGS,
-      eventLoopScheduler,
-      new Arrival((type, greeting) => void this.admit(connection, type, greeting, { identity, from })),
-    );
-    connection.maxPayloadBytes = MAX_CLIENT_HANDSHAKE_BYTES;
+      timings: TIMINGS,
+      scheduler: eventLoopScheduler,
+      maxHandshakeBytes: MAX_CLIENT_HANDSHAKE_BYTES,
+      onHandshake: ({ type, payload }) => {
+        if (type !== 'client' && type !== 'pubsub' && type !== 'near') throw unexpectedFrame(type);
+        void this.admit(link, type, readClientHandshake(payload), { identity, from });
+      },
+    });
   }
 
   /** Stops accepting links, and answers the accepted requests for at most `graceMs`. */
   close(graceMs: number): Promise<void> {
-    for (const connection of this.nearLinks) connection.close();
+    for (const link of this.nearLinks) link.close();
     return this.links.close(graceMs);
   }
 
   /** Never rejects. A client that is refused is sent the reason. */
   private async admit(
-    connection: Connection,
+    link: Link,
     type: ClientLinkType,
     { clusterId, authorization, address }: ClientHandshake,
     { identity, from }: { readonly identity: Identity; readonly from: string },
@@ -76,33 +78,27 @@ export class ClientLinks {
       authContext.checkConnection(address !== '');
       // A node that has just started would refuse every channel.
       if (type === 'pubsub' && address === '') await service.access.untilKnown();
-      if (!connection.isOpen) return;
-      const heir =
+      if (!link.isOpen) return;
+      const protocol =
         type === 'client'
-          ? this.takeForRequests(connection, authContext, address)
+          ? this.takeForRequests(link, authContext, address)
           : type === 'near'
-            ? this.takeNear(connection, authContext)
-            : this.takeForChannels(connection, authContext, address);
-      if (heir === undefined) return connection.close();
-      connection.handTo(heir);
-      connection.send(clientHandshakeFrame(type, { clusterId }));
-      connection.establish();
+            ? this.takeNear(link, authContext)
+            : this.takeForChannels(link, authContext, address);
+      if (protocol === undefined) return link.close();
+      link.admit(clientHandshakeFrame(type, { clusterId }), protocol);
     } catch (error) {
-      connection.closeWith(refusalFrame({ reason: 'other', message: asDcacheError(error).message }));
+      link.refuse({ reason: 'other', message: asDcacheError(error).message });
     }
   }
 
-  private takeForRequests(
-    connection: Connection,
-    authContext: AuthContext,
-    address: string,
-  ): ConnectionListener | undefined {
-    if (address === '') return this.links.take(connection, { name: authContext.address, authContext, forwards: false });
-    if (authContext.mayForward) return this.links.take(connection, { name: address, authContext, forwards: true });
+  private takeForRequests(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
+    if (address === '') return this.links.take(link, { name: authContext.address, authContext, forwards: false });
+    if (authContext.mayForward) return this.links.take(link, { name: address, authContext, forwards: true });
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may forward requests');
   }
 
-  private takeNear(connection: Connection, authContext: AuthContext): ConnectionListener {
+  private takeNear(link: Link, authContext: AuthContext): LinkProtocol {
     const { service } = this;
     authContext.may('read');
     const session: NearSession = new NearSession({
@@ -114,52 +110,23 @@ export class ClientLinks {
       metrics: service.metrics,
     });
     // After a change to the users, the client may have cached values that it is no longer allowed to read.
-    const forgetUsers = service.access.listen(() => connection.close());
-    this.nearLinks.add(connection);
-    const end = new NearEnd(connection, TO_HOLDER, TO_NODE, {
+    const forgetUsers = service.access.listen(() => link.close());
+    this.nearLinks.add(link);
+    const end = new NearEnd(() => link, TO_HOLDER, TO_NODE, {
       onMessage: (message) => session.onMessage(message),
       onClosed: () => {
         forgetUsers();
-        this.nearLinks.delete(connection);
+        this.nearLinks.delete(link);
         session.onClosed();
       },
     });
     return end;
   }
 
-  private takeForChannels(
-    connection: Connection,
-    authContext: AuthContext,
-    address: string,
-  ): ConnectionListener | undefined {
+  private takeForChannels(link: Link, authContext: AuthContext, address: string): LinkProtocol | undefined {
     if (this.pubSub === undefined) return undefined;
-    if (address === '') return linkSubscriberOf(this.pubSub, connection, authContext);
-    if (authContext.mayForward) return this.pubSub.take(connection, address);
+    if (address === '') return linkSubscriberOf(this.pubSub, link, authContext);
+    if (authContext.mayForward) return this.pubSub.take(link, address);
     throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may relay published messages');
-  }
-}
-
-/** Listens on a new connection until the client has sent its handshake. */
-class Arrival implements ConnectionListener {
-  private readonly onGreeting: (type: ClientLinkType, greeting: ClientHandshake) => void;
-  private hasGreeted = false;
-
-  constructor(onGreeting: (type: ClientLinkType, greeting: ClientHandshake) => void) {
-    this.onGreeting = onGreeting;
-  }
-
-  onFrames(frames: readonly Frame[]): boolean {
-    const [first] = frames;
-    const isGreeting = first?.type === 'client' || first?.type === 'pubsub' || first?.type === 'near';
-    if (!isGreeting || frames.length > 1 || this.hasGreeted) {
-      throw new LinkFault('malformed', 'a client must send one handshake and wait for the reply');
-    }
-    this.hasGreeted = true;
-    this.onGreeting(first.type, readClientHandshake(first.payload));
-    return true;
-  }
-
-  onClosed(): void {
-    // Nothing has been asked.
   }
 }

@@ -7,14 +7,14 @@ import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/schedul
 import { DcacheError } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
-import type { Connection, ConnectionListener } from '../../net/connection.js';
+import type { Link, LinkProtocol, LinkEnd } from '../../net/link.js';
 import { LIMITS } from '../../base/limits.js';
 import { pinning, releaseReply } from '../../store/requests.js';
 import type { AuthContext } from '../../service/access.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { emptyFrame, LinkFault, type Frame } from '../../net/frame.js';
+import { emptyFrame, type Frame, unexpectedFrame } from '../../net/frame.js';
 import type { Answer } from './answer-codec.js';
-import { type AskedRequest, FrameWriter, isSmall, MAX_PAYLOAD_BYTES, requestsIn } from './kv-frames.js';
+import { type AskedRequest, FrameWriter, isSmall, KV_LINK_LIMITS, requestsIn } from './kv-frames.js';
 
 /** The requester on a link. */
 export interface Asker {
@@ -39,16 +39,16 @@ export class ForwardingServer {
     this.scheduler = scheduler;
   }
 
-  /** Takes over a connection. Returns the listener for its further frames, or undefined if no link is accepted now. */
-  take(connection: Connection, asker: Asker): ConnectionListener | undefined {
+  /** Takes over a connection. Returns the protocol for its further frames, or undefined if no link is accepted now. */
+  take(link: Link, asker: Asker): LinkProtocol | undefined {
     if (this.stopping) return undefined;
-    const link = new AnsweringLink(connection, this.service, asker, this.scheduler, (fault) => {
-      this.links.delete(link);
+    const responder = new AnsweringLink(link, this.service, asker, ({ fault }) => {
+      this.links.delete(responder);
       if (fault !== undefined) this.logger.warn({ peer: asker.name, ...errorFields(fault) }, 'a link was dropped');
       if (this.links.size === 0) this.onEmpty?.();
     });
-    this.links.add(link);
-    return link;
+    this.links.add(responder);
+    return responder;
   }
 
   /**
@@ -80,16 +80,15 @@ const BY_SESSION: Answer = { type: 'by-session' };
  * A stopping node announces this in a final frame, after the replies to everything that it has accepted. Any request
  * without a reply by then is definitely not done, including those still in flight.
  */
-class AnsweringLink implements ConnectionListener {
-  private readonly connection: Connection;
+class AnsweringLink implements LinkProtocol {
+  readonly limits = KV_LINK_LIMITS;
+  readonly onClosed: (end: LinkEnd) => void;
+  private readonly link: Link;
   private readonly service: RpcServer;
   private readonly asker: Asker;
-  private readonly scheduler: Scheduler;
-  private readonly onOver: (fault: LinkFault | undefined) => void;
   private readonly answers = new FrameWriter('answers');
   /** The number of requests accepted and not yet answered. */
   private open = 0;
-  private flushScheduled = false;
   private stopping = false;
   /** The number of frames that the operating system has not accepted yet. */
   private leaving = 0;
@@ -98,20 +97,11 @@ class AnsweringLink implements ConnectionListener {
     this.maybeEnd();
   };
 
-  /** @param onOver Called once, when the connection has closed. */
-  constructor(
-    connection: Connection,
-    service: RpcServer,
-    asker: Asker,
-    scheduler: Scheduler,
-    onOver: (fault: LinkFault | undefined) => void,
-  ) {
-    this.connection = connection;
+  constructor(link: Link, service: RpcServer, asker: Asker, onClosed: (end: LinkEnd) => void) {
+    this.link = link;
     this.service = service;
     this.asker = asker;
-    this.scheduler = scheduler;
-    this.onOver = onOver;
-    connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+    this.onClosed = onClosed;
   }
 
   /** Stops accepting requests, answers those already accepted, and closes the link. */
@@ -122,7 +112,7 @@ class AnsweringLink implements ConnectionListener {
 
   /** Closes the link immediately. */
   close(): void {
-    this.connection.close();
+    this.link.close();
   }
 
   onFrames(frames: readonly Frame[]): boolean {
@@ -130,7 +120,7 @@ class AnsweringLink implements ConnectionListener {
     const { authContext, forwards } = this.asker;
     if (authContext.mustComeAgain || (forwards && !authContext.mayForward)) this.shutDown();
     for (const { type, payload } of frames) {
-      if (type !== 'requests') throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
+      if (type !== 'requests') throw unexpectedFrame(type);
       if (this.stopping) continue;
       for (const asked of requestsIn(payload)) this.serve(asked);
     }
@@ -138,8 +128,9 @@ class AnsweringLink implements ConnectionListener {
     return this.stopping;
   }
 
-  onClosed(fault: LinkFault | undefined): void {
-    this.onOver(fault);
+  flush(): void {
+    if (this.answers.bytes > 0) this.leaving++;
+    this.link.sendBatch(this.answers, this.onLeft);
   }
 
   private serve({ id, timeoutMs, request }: AskedRequest): void {
@@ -171,35 +162,18 @@ class AnsweringLink implements ConnectionListener {
   }
 
   private get backlogBytes(): number {
-    return this.answers.bytes + this.connection.backlogBytes;
+    return this.answers.bytes + this.link.backlogBytes;
   }
 
   private add(id: number, answer: Answer): void {
-    if (!this.connection.isOpen) return;
+    if (!this.link.isOpen) return;
     this.answers.addAnswer(id, answer);
-    if (this.answers.isFull) this.flush();
-    else if (!this.flushScheduled) {
-      this.flushScheduled = true;
-      this.scheduler.whenGathered(() => {
-        this.flushScheduled = false;
-        this.flush();
-      });
-    }
-  }
-
-  private flush(): void {
-    const { answers, connection } = this;
-    if (answers.bytes === 0 || !connection.isOpen) return;
-    this.leaving++;
-    connection.send(answers.take(), this.onLeft);
-    const { backlogBytes } = connection;
-    if (backlogBytes <= LIMITS.maxLinkBacklogBytes) return;
-    connection.fail(new LinkFault('backlog', `the backlog of replies reached ${backlogBytes} bytes`));
+    this.link.onBatched(this.answers.bytes);
   }
 
   private maybeEnd(): void {
     if (!this.stopping || this.open + this.answers.bytes + this.leaving > 0) return;
-    this.connection.closeWith(CLOSING);
+    this.link.closeWith(CLOSING);
   }
 }
 

@@ -2,12 +2,12 @@
  * This module encodes the requests and replies of a forwarding link into frames. Those of one event-loop iteration go
  * in one frame, or in a few if they are large.
  */
-import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { LIMITS } from '../../base/limits.js';
+import type { LinkLimits } from '../../net/link.js';
 import type { KvRequest } from '../../store/requests.js';
 import { isLongScript } from '../../store/scripts.js';
 import { FrameCollector } from '../../net/frame-collector.js';
-import { LinkFault, PAYLOAD_UNIT_BYTES } from '../../net/frame.js';
+import { itemsIn } from '../../net/frame.js';
 import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
 import { readRequest, writeRequest } from './request-codec.js';
 
@@ -16,8 +16,13 @@ import { readRequest, writeRequest } from './request-codec.js';
  * client would not understand them. A peer that does not support it uses Sessions.
  */
 export const CLIENT_LINK_VERSION = 1;
-/** The maximum payload of a frame, which ends with the request or reply that takes it over maxSessionBatchBytes. */
-export const MAX_PAYLOAD_BYTES = LIMITS.maxSessionBatchBytes + LIMITS.maxForwardedBytes;
+
+export const KV_LINK_LIMITS: LinkLimits = {
+  // A frame ends with the request or reply that fills its batch.
+  maxPayloadBytes: LIMITS.maxSessionBatchBytes + LIMITS.maxForwardedBytes,
+  batchBytes: LIMITS.maxSessionBatchBytes,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+};
 
 export interface AskedRequest {
   /** A positive id that is unique among the requests of one link. */
@@ -55,20 +60,6 @@ export function requestsIn(payload: Uint8Array): AskedRequest[] {
 /** Decodes the replies of a frame. Keys and values are views of `payload`. Throws LinkFault on invalid input. */
 export function answersIn(payload: Uint8Array): GivenAnswer[] {
   return itemsIn(payload, (reader, id) => ({ id, answer: readAnswer(reader) }));
-}
-
-function itemsIn<Item>(payload: Uint8Array, read: (reader: ByteReader, id: number) => Item): Item[] {
-  const items: Item[] = [];
-  try {
-    const reader = new ByteReader(payload);
-    for (let id = reader.varint(); id !== 0; id = reader.varint()) items.push(read(reader, id));
-    reader.align(PAYLOAD_UNIT_BYTES);
-    reader.end();
-    return items;
-  } catch (error) {
-    if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
-    throw error;
-  }
 }
 
 /**

@@ -6,7 +6,7 @@ import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import type { Promised, ReadAnswer, ToHolder, ToNode } from '../../service/near/messages.js';
 import { ALL_KEYS } from '../../store/watch/invalidations.js';
-import { LinkFault, PAYLOAD_UNIT_BYTES } from '../../net/frame.js';
+import { itemsIn } from '../../net/frame.js';
 
 export interface NearCodec<Message> {
   write(writer: ByteWriter, message: Message): unknown;
@@ -95,17 +95,7 @@ export const TO_HOLDER: NearCodec<ToHolder> = {
 
 /** @throws LinkFault */
 export function messagesIn<Message>(codec: NearCodec<Message>, payload: Uint8Array): readonly Message[] {
-  const messages: Message[] = [];
-  try {
-    const reader = new ByteReader(payload);
-    for (let kind = reader.uint8(); kind !== 0; kind = reader.uint8()) messages.push(codec.read(reader, kind));
-    reader.align(PAYLOAD_UNIT_BYTES);
-    reader.end();
-    return messages;
-  } catch (error) {
-    if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
-    throw error;
-  }
+  return itemsIn(payload, (reader, kind) => codec.read(reader, kind));
 }
 
 function answerIn(reader: ByteReader, kind: number): ReadAnswer {

@@ -3,24 +3,25 @@
  * one event-loop iteration leave together and in order.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
-import { parseAddress } from '../../base/address.js';
-import { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
+import { FrameCollector } from '../../net/frame-collector.js';
 import type { ToHolder, ToNode } from '../../service/near/messages.js';
-import { Connection, type ConnectionListener, type ConnectionTimings } from '../../net/connection.js';
-import { type Frame, FRAME_HEADER_BYTES, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../../net/frame.js';
-import { clientHandshakeFrame } from '../../net/handshake.js';
-import { lookupHost } from '../../net/host-names.js';
-import { clearTimeout, realScheduler, setImmediate, setTimeout } from '../../system/real-timers.js';
+import { type LinkTimings, Link, type LinkProtocol, type LinkLimits, type DialOptions } from '../../net/link.js';
+import { type Frame, unexpectedFrame } from '../../net/frame.js';
+import { clientIntroduction } from '../../net/handshake.js';
+import { clearTimeout, realScheduler, setTimeout } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
 import { messagesIn, type NearCodec, TO_HOLDER, TO_NODE } from './near-codec.js';
 
-const TIMINGS: ConnectionTimings = { keepaliveMs: 2_000, greetingMs: 2_000 };
-const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
-/** At this size, messages are sent without waiting for the end of the event-loop iteration. */
-const FULL_BYTES = 64 * 1024;
-/** The maximum payload. The largest message is a renewal that releases every key that a node can have promised. */
-const MAX_PAYLOAD_BYTES = FULL_BYTES + 8 * LIMITS.maxHeldPairs;
+const TIMINGS: LinkTimings = { keepaliveMs: 2_000, greetingMs: 2_000 };
+const BATCH_BYTES = 64 * 1024;
+const NEAR_LIMITS: LinkLimits = {
+  // The largest message is a renewal that releases every key that a node can have promised.
+  maxPayloadBytes: BATCH_BYTES + 8 * LIMITS.maxHeldPairs,
+  batchBytes: BATCH_BYTES,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes,
+  awaitsIteration: true,
+};
 
 /** A scheduler whose timers do not keep the process alive. While a read is in flight, the renewal timer does. */
 const IN_BACKGROUND: Scheduler = {
@@ -31,58 +32,61 @@ const IN_BACKGROUND: Scheduler = {
   },
 };
 
-interface NearListener<Heard> {
+interface NearListener<Received> {
   /** The message's bytes are borrowed for the duration of the call. */
-  onMessage(message: Heard): void;
+  onMessage(message: Received): void;
   /** Called once. */
   onClosed(): void;
 }
 
-/** Either end of the link after the handshake. */
-export class NearEnd<Said, Heard> implements ConnectionListener {
-  private readonly connection: Connection;
-  private readonly says: NearCodec<Said>;
-  private readonly hears: NearCodec<Heard>;
-  private readonly listener: NearListener<Heard>;
-  private writer: ByteWriter | undefined;
+/** Either end of the link. */
+export class NearEnd<Sent, Received> implements LinkProtocol {
+  readonly limits = NEAR_LIMITS;
+  private readonly link: Link;
+  private readonly encoder: NearCodec<Sent>;
+  private readonly decoder: NearCodec<Received>;
+  private readonly listener: NearListener<Received>;
+  private readonly batch = new FrameCollector('messages');
 
-  constructor(connection: Connection, says: NearCodec<Said>, hears: NearCodec<Heard>, listener: NearListener<Heard>) {
-    this.connection = connection;
-    this.says = says;
-    this.hears = hears;
+  constructor(
+    open: (end: LinkProtocol) => Link,
+    encoder: NearCodec<Sent>,
+    decoder: NearCodec<Received>,
+    listener: NearListener<Received>,
+  ) {
+    this.encoder = encoder;
+    this.decoder = decoder;
     this.listener = listener;
-    connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+    this.link = open(this);
   }
 
-  /** Queues a message, copying its bytes. */
-  send(message: Said): void {
-    if (this.writer === undefined) {
-      this.writer = new ByteWriter().raw(HEADER_ROOM);
-      setImmediate(() => this.flush());
-    }
-    this.says.write(this.writer, message);
-    if (this.writer.length >= FULL_BYTES) this.flush();
+  /** Whether the handshake has completed. A node that refuses the link or does not support it closes it before that. */
+  get isReady(): boolean {
+    return this.link.wasEstablished;
+  }
+
+  /** Queues a message, copying its bytes. It is dropped unless the link is ready. */
+  send(message: Sent): void {
+    if (!this.link.isReady) return;
+    this.encoder.write(this.batch.writer, message);
+    this.link.onBatched(this.batch.bytes);
   }
 
   flush(): void {
-    const { connection, writer } = this;
-    this.writer = undefined;
-    if (writer === undefined || !connection.isOpen) return;
-    const frame = writer.uint8(0).align(PAYLOAD_UNIT_BYTES).finish();
-    sealFrame('messages', frame);
-    connection.send(frame);
-    const { backlogBytes } = connection;
-    if (backlogBytes > LIMITS.maxLinkBacklogBytes)
-      connection.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
+    this.link.sendBatch(this.batch);
+  }
+
+  close(): void {
+    this.flush();
+    this.link.close();
   }
 
   onFrames(frames: readonly Frame[]): boolean {
     for (const { type, payload } of frames) {
-      if (type !== 'messages') throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
-      for (const message of messagesIn(this.hears, payload))
-        if (this.connection.isOpen) this.listener.onMessage(message);
+      if (type !== 'messages') throw unexpectedFrame(type);
+      for (const message of messagesIn(this.decoder, payload)) if (this.link.isOpen) this.listener.onMessage(message);
     }
-    // Writers wait for what answers a recall, and the program may be busy for the rest of the turn.
+    // Writers wait for the reply to an invalidation, and the application may be busy for the rest of the iteration.
     this.flush();
     return true;
   }
@@ -92,53 +96,16 @@ export class NearEnd<Said, Heard> implements ConnectionListener {
   }
 }
 
-/**
- * The near cache's end of the link. A node that refuses it or does not support such links closes it before it is ready.
- */
-export class NearLink implements ConnectionListener {
-  private readonly connection: Connection;
-  private readonly listener: NearListener<ToHolder>;
-  private end: NearEnd<ToNode, ToHolder> | undefined;
-
+/** The near cache's end of the link. */
+export class NearLink extends NearEnd<ToNode, ToHolder> {
   constructor(address: string, clusterId: string, dialer: Dialer, listener: NearListener<ToHolder>) {
-    const target = parseAddress(address) ?? { host: '', port: 0 };
-    this.listener = listener;
-    this.connection = new Connection(
-      (onread) => dialer.connect({ ...target, onread, lookup: lookupHost }).unref(),
-      TIMINGS,
-      IN_BACKGROUND,
-      this,
-    );
     const authorization = dialer.callHeaders?.['authorization'] ?? '';
-    this.connection.send(clientHandshakeFrame('near', { clusterId, authorization }));
-  }
-
-  get isReady(): boolean {
-    return this.end !== undefined;
-  }
-
-  /** Sends a message. Call it only when the link is ready. */
-  send(message: ToNode): void {
-    this.end?.send(message);
-  }
-
-  close(): void {
-    this.end?.flush();
-    this.connection.close();
-  }
-
-  /** Handles the handshake. A node sends nothing after its handshake until it receives a request. */
-  onFrames([greeting]: readonly Frame[]): boolean {
-    const { connection } = this;
-    if (greeting?.type === 'near') {
-      this.end = new NearEnd(connection, TO_NODE, TO_HOLDER, this.listener);
-      connection.handTo(this.end);
-      connection.establish();
-    } else connection.close();
-    return true;
-  }
-
-  onClosed(): void {
-    this.listener.onClosed();
+    const options: DialOptions = {
+      introduction: clientIntroduction('near', address, { clusterId, authorization }),
+      dialer: { connect: (target) => dialer.connect(target).unref() },
+      timings: TIMINGS,
+      scheduler: IN_BACKGROUND,
+    };
+    super((end) => Link.dial(options, end), TO_NODE, TO_HOLDER, listener);
   }
 }

@@ -1,11 +1,11 @@
 /** This module serves the subscriptions and publications of a dcache client library on its link. */
 import { DcacheError } from '../../base/errors.js';
+import { MAX_CLIENT_HANDSHAKE_BYTES } from '../../net/handshake.js';
 import type { AuthContext } from '../../service/access.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
-import type { Connection, ConnectionListener } from '../../net/connection.js';
+import type { Link, LinkProtocol } from '../../net/link.js';
 import { PubSubResponder } from './responder.js';
 import type { Message, Subject, Subscriber } from './channels.js';
-import { MAX_PAYLOAD_BYTES } from './peer-link.js';
 import type { PubSub } from './pubsub.js';
 import type { Answer, Question } from './questions.js';
 import { mayUseChannel } from './rights.js';
@@ -17,8 +17,8 @@ interface Listening extends Subscriber {
   readonly name: Uint8Array;
 }
 
-/** Returns the listener for the connection's further frames. */
-export function linkSubscriberOf(pubSub: PubSub, connection: Connection, authContext: AuthContext): ConnectionListener {
+/** Returns the protocol for the connection's further frames. */
+export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthContext): LinkProtocol {
   /** The subscriptions, keyed by the number of the request that created them. */
   const listening = new Map<number, Listening>();
 
@@ -64,15 +64,16 @@ export function linkSubscriberOf(pubSub: PubSub, connection: Connection, authCon
     const { from, user } = authContext;
     return { from, protocol: 'gRPC', user: user?.name ?? '', listening: Number(listening.size > 0) };
   };
-  pubSub.guests.set(connection, describe);
+  pubSub.guests.set(link, describe);
   // An unauthenticated client must not be able to make the node hold memory for it.
-  if (authContext.isFree() || authContext.user !== undefined) connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
+  const isAuthenticated = authContext.isFree() || authContext.user !== undefined;
 
   const end = new PubSubResponder({
-    connection,
+    link,
+    maxPayloadBytes: isAuthenticated ? undefined : MAX_CLIENT_HANDSHAKE_BYTES,
     answer,
     onClosed: () => {
-      pubSub.guests.delete(connection);
+      pubSub.guests.delete(link);
       for (const number of [...listening.keys()]) stop(number);
     },
   });

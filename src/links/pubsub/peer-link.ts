@@ -4,25 +4,27 @@
  * in order. Requests made during the handshake wait for it. Nothing is retried, because after a link breaks it is
  * unknown who received the messages in flight.
  */
-import { parseAddress } from '../../base/address.js';
-import { LIMITS } from '../../base/limits.js';
+import { RpcChannel, type RpcCall } from '../../net/rpc-channel.js';
 import type { WaitQueueOwner, Ticket } from '../../service/waiting/wait-queues.js';
-import { Connection, type ConnectionListener, type ConnectionTimings } from '../../net/connection.js';
-import { type Frame, LinkFault } from '../../net/frame.js';
-import { clientHandshakeFrame, type ClientHandshake, readClientHandshake, readRefusal } from '../../net/handshake.js';
-import { lookupHost } from '../../net/host-names.js';
-import { realScheduler, setImmediate } from '../../system/real-timers.js';
+import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../net/link.js';
+import { type Frame, LinkFault, unexpectedFrame } from '../../net/frame.js';
+import { clientIntroduction, type ClientIdentity } from '../../net/handshake.js';
+import { realScheduler } from '../../system/real-timers.js';
 import type { Dialer } from '../../security/dialer.js';
 import type { Message } from './channels.js';
-import { type Answer, answersIn, Batch, messagesIn, type Question } from './questions.js';
+import { type Answer, answersIn, Batch, messagesIn, type Question, PUBSUB_LIMITS } from './questions.js';
 
-const TIMINGS: ConnectionTimings = { keepaliveMs: 1_000, greetingMs: 1_000 };
-/** The maximum payload of a frame: one message plus whatever was batched before it. */
-export const MAX_PAYLOAD_BYTES = 2 * LIMITS.maxRedisRequestBytes;
+const TIMINGS: LinkTimings = { keepaliveMs: 1_000, greetingMs: 1_000 };
+/** A node that answers pings but leaves a request unanswered for this long is stuck, so its link is dropped. */
+const REPLY_TIMEOUT_MS = 60_000;
+
+interface Call extends RpcCall {
+  readonly resolve: (answer: Answer | undefined) => void;
+}
 
 export interface PeerLinkDeps {
   /** The handshake. An empty cluster id accepts any cluster. */
-  readonly greeting: Partial<ClientHandshake> & Pick<ClientHandshake, 'clusterId'>;
+  readonly greeting: ClientIdentity;
   readonly dialer: Dialer;
   /** Receives a message for the subscription request with that number. Its bytes may be reused afterwards. */
   readonly onMessage?: (number: number, message: Message) => void;
@@ -30,55 +32,50 @@ export interface PeerLinkDeps {
   readonly onOver: () => void;
 }
 
-export class PeerLink implements ConnectionListener, WaitQueueOwner {
+export class PeerLink implements LinkProtocol, WaitQueueOwner {
+  readonly limits = PUBSUB_LIMITS;
   private readonly deps: PeerLinkDeps;
-  private readonly connection: Connection;
-  private readonly waiting = new Map<number, (answer: Answer | undefined) => void>();
-  private readonly batch = new Batch();
-  private asked = 0;
-  private isFlushDue = false;
-  private hasGreeted = false;
-  private refusalText = '';
+  private readonly link: Link;
+  private readonly calls = new RpcChannel<Call>({
+    scheduler: realScheduler,
+    sweepMs: TIMINGS.keepaliveMs,
+    // The id of a subscription request goes on identifying its messages.
+    reusesIds: false,
+    onTimeout: () => this.link.fail(new LinkFault('silent', `no reply within ${REPLY_TIMEOUT_MS} ms`)),
+  });
+  private readonly batch = new Batch('requests');
+  /** The reason why the link was refused, or empty if none was given. */
+  refusal = '';
+  /** The number of the latest request. */
+  lastNumber = 0;
 
   constructor(address: string, deps: PeerLinkDeps) {
-    const { greeting, dialer } = deps;
+    const introduction = clientIntroduction('pubsub', address, deps.greeting);
     this.deps = deps;
-    const target = parseAddress(address) ?? { host: '', port: 0 };
-    this.connection = new Connection(
-      (onread) => dialer.connect({ ...target, onread, lookup: lookupHost }),
-      TIMINGS,
-      realScheduler,
-      this,
-    );
-    this.connection.send(clientHandshakeFrame('pubsub', greeting));
+    this.link = Link.dial({ introduction, dialer: deps.dialer, timings: TIMINGS, scheduler: realScheduler }, this);
   }
 
   /** Whether the handshake has completed. */
-  get hasStood(): boolean {
-    return this.hasGreeted;
-  }
-
-  /** The reason why the link was refused, or empty if none was given. */
-  get refusal(): string {
-    return this.refusalText;
-  }
-
-  /** The number of the latest request. */
-  get lastNumber(): number {
-    return this.asked;
+  get wasEstablished(): boolean {
+    return this.link.wasEstablished;
   }
 
   get isReady(): boolean {
-    return this.hasGreeted && this.connection.isOpen;
+    return this.link.isReady;
   }
 
   /** Sends a request. Resolves with undefined if the link breaks before the reply arrives. */
   ask(question: Question): Promise<Answer | undefined> {
-    if (!this.connection.isOpen) return Promise.resolve(undefined);
-    const number = ++this.asked;
-    this.batch.addQuestion(number, question);
-    this.flushLater();
-    return new Promise((resolve) => this.waiting.set(number, resolve));
+    if (!this.link.isOpen) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      // A blocked client may wait for a key indefinitely.
+      const deadlineMs = question.type === 'turn' ? Infinity : realScheduler.nowMs() + REPLY_TIMEOUT_MS;
+      const call = { id: 0, sequence: 0, deadlineMs, resolve };
+      this.calls.add(call);
+      this.lastNumber = call.id;
+      this.batch.addQuestion(call.id, question);
+      this.link.onBatched(this.batch.bytes);
+    });
   }
 
   async untilTurn(ticket: Ticket): Promise<boolean> {
@@ -90,54 +87,34 @@ export class PeerLink implements ConnectionListener, WaitQueueOwner {
   }
 
   close(): void {
-    this.connection.close();
+    this.link.close();
   }
 
   onFrames(frames: readonly Frame[]): boolean {
     let isKept = false;
+    this.calls.onRead();
     for (const { type, payload } of frames) {
-      if (
-        type === 'pubsub' &&
-        !this.hasGreeted &&
-        readClientHandshake(payload).clusterId === this.deps.greeting.clusterId
-      ) {
-        this.hasGreeted = true;
-        this.connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
-        this.connection.establish();
-        this.flushLater();
-      } else if (type === 'answers' && this.hasGreeted) {
+      if (type === 'answers') {
         for (const [number, answer] of answersIn(payload)) {
           isKept ||= answer.names.length > 0;
-          this.waiting.get(number)?.(answer);
-          this.waiting.delete(number);
+          const call = this.calls.get(number);
+          if (call !== undefined && this.calls.finish(call)) call.resolve(answer);
         }
-      } else if (type === 'messages' && this.hasGreeted) {
+      } else if (type === 'messages') {
         for (const [number, message] of messagesIn(payload)) this.deps.onMessage?.(number, message);
-      } else if (type === 'refusal') {
-        this.refusalText = readRefusal(payload).message;
-        this.connection.close();
-      } else if (type === 'closing') this.connection.close();
-      else throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
+      } else if (type === 'closing') this.link.close();
+      else throw unexpectedFrame(type);
     }
     return !isKept;
   }
 
-  onClosed(): void {
-    for (const resolve of this.waiting.values()) resolve(undefined);
-    this.waiting.clear();
-    this.deps.onOver();
+  flush(): void {
+    this.link.sendBatch(this.batch);
   }
 
-  private flushLater(): void {
-    if (this.isFlushDue) return;
-    this.isFlushDue = true;
-    setImmediate(() => {
-      this.isFlushDue = false;
-      if (!this.isReady || this.batch.isEmpty) return;
-      this.connection.send(this.batch.take('requests'));
-      const { backlogBytes } = this.connection;
-      if (backlogBytes <= LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes) return;
-      this.connection.fail(new LinkFault('backlog', `the backlog of messages reached ${backlogBytes} bytes`));
-    });
+  onClosed({ type, cause }: LinkEnd): void {
+    if (type === 'refused') this.refusal = cause;
+    for (const { resolve } of this.calls.close()) resolve(undefined);
+    this.deps.onOver();
   }
 }

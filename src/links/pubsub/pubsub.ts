@@ -12,6 +12,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
+import { LinkPool } from '../../net/link-pool.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
 import type { TopologyUpdates } from '../../service/topology.js';
 import { Interest, type InterestChange } from '../../service/tracking/interest.js';
@@ -19,12 +20,13 @@ import { TrackedKeys } from '../../service/tracking/tracked-keys.js';
 import { type WaitQueueOwner, WaitQueues } from '../../service/waiting/wait-queues.js';
 import { Waits } from '../../service/waiting/waits.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
-import type { Connection, ConnectionListener } from '../../net/connection.js';
+import type { Link, LinkProtocol } from '../../net/link.js';
 import type { Dialer } from '../../security/dialer.js';
+import { nowMs } from '../../system/real-timers.js';
 import { PubSubResponder } from './responder.js';
 import { Channels, Message, type Subject, type Subscriber } from './channels.js';
 import { Notifications } from './notifications.js';
-import { MAX_PAYLOAD_BYTES, PeerLink } from './peer-link.js';
+import { PeerLink } from './peer-link.js';
 import type { Answer, Question } from './questions.js';
 import { mayUseChannel } from './rights.js';
 
@@ -53,13 +55,11 @@ export class PubSub {
   private readonly deps: PubSubDeps;
   private readonly here = new Channels();
   /** The links to other nodes, by client address. */
-  private readonly links = new Map<string, PeerLink>();
-  /** The nodes that were unreachable at the last attempt, with the time until which they are not retried. */
-  private readonly lost = new Map<string, number>();
+  private readonly links = new LinkPool(nowMs, (address) => this.dial(address));
   /** The nodes that have a link to this node. */
-  private readonly heardBy = new Map<string, Connection>();
+  private readonly heardBy = new Map<string, Link>();
   /** The links of the client library, each with a function that describes its client. */
-  readonly guests = new Map<Connection, () => Connected>();
+  readonly guests = new Map<Link, () => Connected>();
   readonly mayUse = mayUseChannel;
   private heardCheck: NodeJS.Timeout | undefined;
   /** This node's clients that are blocked on keys. */
@@ -80,7 +80,7 @@ export class PubSub {
     this.lines = new WaitQueues(watch, eventLoopScheduler);
     const interest = new Interest(watch, eventLoopScheduler, (keys) => Promise.resolve(this.tracked.onChanged(keys)));
     const tell = async (address: string, change: InterestChange): Promise<boolean> => {
-      if (address !== ownAddress) return address !== '' && (await this.linkTo(address)?.ask(change)) !== undefined;
+      if (address !== ownAddress) return address !== '' && (await this.links.to(address)?.ask(change)) !== undefined;
       interest.change(change);
       return true;
     };
@@ -88,7 +88,7 @@ export class PubSub {
     const own = this.lines.open();
     this.waits = new Waits({
       topology,
-      keeperAt: (address) => (address === ownAddress ? own : address === '' ? undefined : this.linkTo(address)),
+      keeperAt: (address) => (address === ownAddress ? own : address === '' ? undefined : this.links.to(address)),
       scheduler: eventLoopScheduler,
     });
   }
@@ -106,7 +106,7 @@ export class PubSub {
   /** Subscribes, and resolves once the subscriber receives what is published at any node. */
   async subscribe(subject: Subject, names: readonly Uint8Array[], subscriber: Subscriber): Promise<void> {
     for (const name of names) this.here.add(subject, name, subscriber);
-    const isHeard = this.beHeard((address) => !this.lost.has(address));
+    const isHeard = this.beHeard((address) => !this.links.hasFailed(address));
     if (isHeard !== undefined) await Promise.race([isHeard, pause(HEARD_CHECK_MS, undefined, { ref: false })]);
   }
 
@@ -126,7 +126,7 @@ export class PubSub {
 
   private proposeSetting(letters: string): Promise<void> {
     return this.deps.setKeyEvents(letters, async (leader) => {
-      const answer = await this.linkTo(leader)?.ask({ type: 'notify', letters });
+      const answer = await this.links.to(leader)?.ask({ type: 'notify', letters });
       // To set it twice does no harm.
       if (answer === undefined) throw new DcacheError('NO_LEADER', `the leader, ${leader}, has not replied; try again`);
       if (answer.failure !== undefined) throw answer.failure;
@@ -149,27 +149,25 @@ export class PubSub {
   }
 
   /**
-   * Accepts a link that another node has opened, and returns the listener for its further frames.
+   * Accepts a link that another node has opened, and returns the protocol for its further frames.
    * @param from The address at which that node accepts links.
    */
-  take(connection: Connection, from: string): ConnectionListener {
+  take(link: Link, from: string): LinkProtocol {
     this.heardBy.get(from)?.close();
-    this.heardBy.set(from, connection);
-    connection.maxPayloadBytes = MAX_PAYLOAD_BYTES;
-    // It is up: whatever was thought of it.
-    this.lost.delete(from);
+    this.heardBy.set(from, link);
+    this.links.resetBackoff(from);
     const keeper = this.lines.open();
     const interest = new Interest(this.deps.watch, eventLoopScheduler, async (names) => {
       // By the end of its own link that node knows that it has missed something.
-      if ((await this.linkTo(from)?.ask({ type: 'changed', names })) === undefined) connection.close();
+      if ((await this.links.to(from)?.ask({ type: 'changed', names })) === undefined) link.close();
     });
     return new PubSubResponder({
-      connection,
+      link,
       answer: (question) => this.answer(question, keeper, interest),
       onClosed: (fault) => {
         keeper.close();
         interest.close();
-        if (this.heardBy.get(from) === connection) this.heardBy.delete(from);
+        if (this.heardBy.get(from) === link) this.heardBy.delete(from);
         if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was dropped');
         if (!this.here.isEmpty) this.checkLater();
       },
@@ -178,15 +176,15 @@ export class PubSub {
 
   /** Closes the links of the client library, which then subscribes at another node. Returns their number. */
   disconnectGuests(): number {
-    const connections = [...this.guests.keys()];
-    for (const connection of connections) connection.close();
-    return connections.length;
+    const links = [...this.guests.keys()];
+    for (const link of links) link.close();
+    return links.length;
   }
 
   close(): void {
     this.closed = true;
     clearTimeout(this.heardCheck);
-    for (const link of [...this.links.values(), ...this.heardBy.values()]) link.close();
+    for (const link of [...this.links.stop(), ...this.heardBy.values()]) link.close();
   }
 
   private answer(question: Question, keeper: WaitQueueOwner, interest: Interest): Answer | Promise<Answer> {
@@ -225,9 +223,9 @@ export class PubSub {
 
   /** Sends the node a request, so that the link is established by the time this resolves. */
   private async hear(address: string): Promise<Answer> {
-    this.lost.delete(address);
+    this.links.resetBackoff(address);
     if (this.others.includes(address))
-      await this.linkTo(address)?.ask({ type: 'count', subject: 'channel', names: [] });
+      await this.links.to(address)?.ask({ type: 'count', subject: 'channel', names: [] });
     return NOTHING;
   }
 
@@ -240,8 +238,8 @@ export class PubSub {
   /** Sends the request to all reachable nodes and returns the replies that arrived. */
   private async askOthers(question: Question): Promise<readonly Answer[]> {
     const asked = this.others.flatMap((address) => {
-      const wasLost = this.lost.has(address);
-      const link = this.linkTo(address);
+      const wasLost = this.links.hasFailed(address);
+      const link = this.links.to(address);
       // Who was away is not waited for.
       return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(question)];
     });
@@ -249,24 +247,17 @@ export class PubSub {
     return answers.filter((answer) => answer !== undefined);
   }
 
-  /** Returns undefined during the backoff after a failed connection. */
-  private linkTo(address: string): PeerLink | undefined {
-    const known = this.links.get(address);
-    if (known !== undefined || this.closed) return known;
-    if ((this.lost.get(address) ?? -Infinity) > performance.now()) return undefined;
+  private dial(address: string): PeerLink {
     const { clusterId } = this.deps.topology.current;
     const { ownAddress, dialer } = this.deps;
     const link = new PeerLink(address, {
       greeting: { clusterId, address: ownAddress },
       dialer,
       onOver: () => {
-        if (this.links.get(address) === link) this.links.delete(address);
-        if (link.hasStood) this.lost.delete(address);
-        else this.lost.set(address, performance.now() + PAUSE_MS);
-        if (link.hasStood) this.tracked.onLinkLost(address);
+        this.links.onClosed(address, link.wasEstablished ? 0 : PAUSE_MS);
+        if (link.wasEstablished) this.tracked.onLinkLost(address);
       },
     });
-    this.links.set(address, link);
     return link;
   }
 
@@ -279,7 +270,7 @@ export class PubSub {
     if (deaf.length === 0) return undefined;
     this.checkLater();
     const question: Question = { type: 'hear', address: this.deps.ownAddress };
-    return Promise.all(deaf.filter(isMeant).flatMap((address) => this.linkTo(address)?.ask(question) ?? []));
+    return Promise.all(deaf.filter(isMeant).flatMap((address) => this.links.to(address)?.ask(question) ?? []));
   }
 
   private checkLater(): void {

@@ -2,9 +2,12 @@
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { FrameCollector } from '../../net/frame-collector.js';
+import type { LinkLimits } from '../../net/link.js';
 import type { InterestChange } from '../../service/tracking/interest.js';
 import type { Ticket } from '../../service/waiting/wait-queues.js';
-import { FRAME_HEADER_BYTES, type FrameType, LinkFault, PAYLOAD_UNIT_BYTES, sealFrame } from '../../net/frame.js';
+import { itemsIn } from '../../net/frame.js';
 import { Message, type Subject } from './channels.js';
 
 export type Question =
@@ -66,16 +69,17 @@ const TYPES = [
   'changed',
 ] as const;
 const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
-const HEADER_ROOM = new Uint8Array(FRAME_HEADER_BYTES);
+
+export const PUBSUB_LIMITS: LinkLimits = {
+  // A frame holds one message plus whatever was batched before it.
+  maxPayloadBytes: 2 * LIMITS.maxRedisRequestBytes,
+  batchBytes: LIMITS.maxSessionBatchBytes,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes,
+  awaitsIteration: true,
+};
 
 /** A batch of requests or replies that are sent together, each preceded by a positive number. */
-export class Batch {
-  private writer = new ByteWriter().raw(HEADER_ROOM);
-
-  get isEmpty(): boolean {
-    return this.writer.length === FRAME_HEADER_BYTES;
-  }
-
+export class Batch extends FrameCollector {
   addQuestion(number: number, question: Question): void {
     writeQuestion(this.writer.varint(number).uint8(TYPES.indexOf(question.type)), question);
   }
@@ -92,14 +96,6 @@ export class Batch {
     this.writer.lengthAndBytes(Buffer.from(failure?.code ?? ''));
     if (failure !== undefined) this.writer.lengthAndBytes(Buffer.from(failure.message));
   }
-
-  /** Returns the frame and starts the next batch. */
-  take(type: Extract<FrameType, 'requests' | 'answers' | 'messages'>): Uint8Array {
-    const frame = this.writer.uint8(0).align(PAYLOAD_UNIT_BYTES).finish();
-    sealFrame(type, frame);
-    this.writer = new ByteWriter().raw(HEADER_ROOM);
-    return frame;
-  }
 }
 
 /**
@@ -107,12 +103,12 @@ export class Batch {
  * @throws LinkFault
  */
 export function questionsIn(payload: Uint8Array): readonly (readonly [number, Question])[] {
-  return itemsIn(payload, readQuestion);
+  return numberedIn(payload, readQuestion);
 }
 
 /** @throws LinkFault */
 export function answersIn(payload: Uint8Array): readonly (readonly [number, Answer])[] {
-  return itemsIn(payload, (reader) => {
+  return numberedIn(payload, (reader) => {
     const numbers = Array.from({ length: countIn(reader) }, () => reader.varint());
     const names = readNames(reader);
     const code = textIn(reader);
@@ -127,7 +123,7 @@ export function answersIn(payload: Uint8Array): readonly (readonly [number, Answ
  * @throws LinkFault
  */
 export function messagesIn(payload: Uint8Array): readonly (readonly [number, Message])[] {
-  return itemsIn(payload, (reader) => new Message(false, reader.lengthAndBytes(), reader.lengthAndBytes()));
+  return numberedIn(payload, (reader) => new Message(false, reader.lengthAndBytes(), reader.lengthAndBytes()));
 }
 
 function textIn(reader: ByteReader): string {
@@ -226,16 +222,6 @@ function readNames(reader: ByteReader): readonly Uint8Array[] {
   return Array.from({ length: countIn(reader) }, () => reader.lengthAndBytes());
 }
 
-function itemsIn<Item>(payload: Uint8Array, read: (reader: ByteReader) => Item): (readonly [number, Item])[] {
-  const items: (readonly [number, Item])[] = [];
-  try {
-    const reader = new ByteReader(payload);
-    for (let number = reader.varint(); number !== 0; number = reader.varint()) items.push([number, read(reader)]);
-    reader.align(PAYLOAD_UNIT_BYTES);
-    reader.end();
-    return items;
-  } catch (error) {
-    if (error instanceof MalformedBytes) throw new LinkFault('malformed', `a frame cannot be read: ${error.message}`);
-    throw error;
-  }
+function numberedIn<Item>(payload: Uint8Array, read: (reader: ByteReader) => Item): (readonly [number, Item])[] {
+  return itemsIn(payload, (reader, number) => [number, read(reader)] as const);
 }

@@ -2,39 +2,40 @@
  * This module is the responding end of a Pub/Sub link. Requests are processed in the order in which they were written.
  */
 import { asDcacheError } from '../../base/errors.js';
-import { LIMITS } from '../../base/limits.js';
-import type { Connection, ConnectionListener } from '../../net/connection.js';
-import { type Frame, LinkFault } from '../../net/frame.js';
+import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../net/link.js';
+import { type Frame, LinkFault, unexpectedFrame } from '../../net/frame.js';
 import type { Message } from './channels.js';
-import { type Answer, Batch, type Question, questionsIn } from './questions.js';
+import { type Answer, Batch, type Question, questionsIn, PUBSUB_LIMITS } from './questions.js';
 
 export interface AnsweringDeps {
-  readonly connection: Connection;
+  readonly link: Link;
+  readonly maxPayloadBytes?: number | undefined;
   /** Handles a request. It may throw, or reject with, a DcacheError. */
   answer(question: Question, number: number): Answer | Promise<Answer>;
   /** Called once when the link closes. */
   onClosed(fault: LinkFault | undefined): void;
 }
 
-export class PubSubResponder implements ConnectionListener {
+export class PubSubResponder implements LinkProtocol {
+  readonly limits: LinkLimits;
   private readonly deps: AnsweringDeps;
-  private readonly answers = new Batch();
-  private readonly messages = new Batch();
-  private isFlushDue = false;
+  private readonly answers = new Batch('answers');
+  private readonly messages = new Batch('messages');
 
   constructor(deps: AnsweringDeps) {
+    this.limits = { ...PUBSUB_LIMITS, maxPayloadBytes: deps.maxPayloadBytes ?? PUBSUB_LIMITS.maxPayloadBytes };
     this.deps = deps;
   }
 
   onFrames(frames: readonly Frame[]): boolean {
     for (const { type, payload } of frames) {
-      if (type !== 'requests') throw new LinkFault('malformed', `an unexpected frame of type ${type}`);
+      if (type !== 'requests') throw unexpectedFrame(type);
       for (const [number, question] of questionsIn(payload)) this.take(number, question);
     }
     return true;
   }
 
-  onClosed(fault: LinkFault | undefined): void {
+  onClosed({ fault }: LinkEnd): void {
     this.deps.onClosed(fault);
   }
 
@@ -44,7 +45,7 @@ export class PubSubResponder implements ConnectionListener {
    */
   tell(number: number, message: Message): void {
     this.messages.addMessage(number, message);
-    this.flushLater();
+    this.deps.link.onBatched(this.messages.bytes);
   }
 
   private take(number: number, question: Question): void {
@@ -61,21 +62,12 @@ export class PubSubResponder implements ConnectionListener {
 
   private add(number: number, answer: Answer): void {
     this.answers.addAnswer(number, answer);
-    this.flushLater();
+    this.deps.link.onBatched(this.answers.bytes);
   }
 
   /** Sends replies first, so that a subscription is confirmed before its first message. */
-  private flushLater(): void {
-    if (this.isFlushDue) return;
-    this.isFlushDue = true;
-    setImmediate(() => {
-      this.isFlushDue = false;
-      const { connection } = this.deps;
-      if (!this.answers.isEmpty) connection.send(this.answers.take('answers'));
-      if (!this.messages.isEmpty) connection.send(this.messages.take('messages'));
-      const { backlogBytes } = connection;
-      if (backlogBytes <= LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes) return;
-      connection.fail(new LinkFault('backlog', `the backlog reached ${backlogBytes} bytes`));
-    });
+  flush(): void {
+    this.deps.link.sendBatch(this.answers);
+    this.deps.link.sendBatch(this.messages);
   }
 }

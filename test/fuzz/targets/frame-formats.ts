@@ -82,15 +82,15 @@ const someQuestion: fc.Arbitrary<Question> = fc.oneof(
 );
 
 function questionFrame(questions: readonly Question[]): Uint8Array {
-  const batch = new Batch();
+  const batch = new Batch('requests');
   questions.forEach((question, i) => batch.addQuestion(i + 1, question));
-  return batch.take('requests');
+  return batch.take();
 }
 
 function channelAnswerFrame(answers: readonly Answer[]): Uint8Array {
-  const batch = new Batch();
+  const batch = new Batch('answers');
   answers.forEach((answer, i) => batch.addAnswer(i + 1, answer));
-  return batch.take('answers');
+  return batch.take();
 }
 
 /** Sums up header and payload of every frame as far as there are whole ones. */

@@ -4,8 +4,8 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { afterEach, beforeEach, describe, onTestFinished, expect, test } from 'vitest';
 import type { ControlMessage } from '../../../src/actors/control/control-message.js';
 import type { ControlSender, JoinAnswer, PeerAddress, PeerHandler } from '../../../src/actors/control/ports.js';
+import type { BackoffRange } from '../../../src/net/backoff.js';
 import { MARK } from '../../../src/net/frame.js';
-import type { PeerPauses } from '../../../src/grpc/peer/peer-link.js';
 import { PeerServer } from '../../../src/grpc/peer/peer-server.js';
 import { GrpcPeerTransport } from '../../../src/grpc/peer/peer-transport.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -38,7 +38,7 @@ class Peer implements PeerHandler {
   private readonly raftId: number;
   private server = this.newServer();
 
-  constructor(raftId: number, pauses?: PeerPauses) {
+  constructor(raftId: number, pauses?: BackoffRange) {
     this.raftId = raftId;
     this.transport = new GrpcPeerTransport(undefined, pauses);
     this.transport.serve(this);
@@ -300,7 +300,7 @@ describe.each([
 
   /** One that would wait for a minute before it connects to the other, which is not there, again; and where it listens itself. */
   async function patient(): Promise<{ one: Peer; two: Peer; here: string; there: string }> {
-    const [one, two] = [new Peer(1, { firstMs: 60_000, longestMs: 60_000 }), new Peer(2)];
+    const [one, two] = [new Peer(1, { firstPauseMs: 60_000, longestPauseMs: 60_000 }), new Peer(2)];
     const [{ controlAddress: here }, address] = [await one.listen(), await two.listen()];
     await two.stopListening();
     one.transport.setPeers([address]);
@@ -393,7 +393,7 @@ describe.each([
 
 test.each([true, false])('links are used where they get through (%s), else streams', async (passesLinks) => {
   newestVersion = 5;
-  const [one, two] = [new Peer(1, { firstMs: 1, longestMs: 4 }), new Peer(2)];
+  const [one, two] = [new Peer(1, { firstPauseMs: 1, longestPauseMs: 4 }), new Peer(2)];
   const address = await two.listen();
   let bytesOfLinks = 0;
   const proxy = createServer((socket) => {

@@ -6,7 +6,7 @@ import { FrameReader } from '../../../src/net/frame-reader.js';
 import type { Frame } from '../../../src/net/frame.js';
 import type { LinkSelf } from '../../../src/net/handshake.js';
 import { MAX_PAYLOAD_BYTES } from '../../../src/links/data/message-frames.js';
-import type { LinkTimings } from '../../../src/links/data/inbound-link.js';
+import type { DataLinkTimings } from '../../../src/links/data/inbound-link.js';
 import { MetricsRecorder } from '../../../src/metrics/recorder.js';
 import { isIncarnation, isNodeId, type Incarnation, type NodeId } from '../../../src/base/ids.js';
 import type { GroupMember } from '../../../src/cluster/map/cluster-map.js';
@@ -16,7 +16,7 @@ import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { recordingLogger } from '../../support/recording-logger.js';
 
 export const CLUSTER = 'c1'.repeat(16);
-export const FAST: LinkTimings = { keepaliveMs: 1_000, greetingMs: 5_000, firstPauseMs: 5, longestPauseMs: 40 };
+export const FAST: DataLinkTimings = { keepaliveMs: 1_000, greetingMs: 5_000, firstPauseMs: 5, longestPauseMs: 40 };
 
 export function nodeId(text: string): NodeId {
   if (!isNodeId(text)) throw new Error(`${text} is no node id`);

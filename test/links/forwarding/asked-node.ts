@@ -83,6 +83,10 @@ export class AskedNode {
     return `127.0.0.1:${this.port}`;
   }
 
+  get dataAddress(): string {
+    return `127.0.0.1:${this.links?.port}`;
+  }
+
   /** As if its links had broken; it takes new ones. */
   async breakLinks(): Promise<void> {
     const before = this.forwardingServer;

@@ -1,11 +1,12 @@
 /** Tests authentication and authorization on links to the client port. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import type { RpcClient, LinkEnd } from '../../../src/links/forwarding/rpc-client.js';
+import type { RpcClient } from '../../../src/links/forwarding/rpc-client.js';
 import { dialClientLink } from '../../../src/links/forwarding/client-link.js';
 import { ClientServer } from '../../../src/grpc/client-server.js';
 import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
 import { emptyFrame, MARK } from '../../../src/net/frame.js';
+import type { LinkEnd } from '../../../src/net/link.js';
 import { clientDialer, type ClientCredentials } from '../../../src/security/client-dialer.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import type { Role, User } from '../../../src/cluster/users/users.js';

@@ -6,7 +6,7 @@ import { type Answer, hasBytes } from '../../../src/links/forwarding/answer-code
 import {
   answersIn,
   FrameWriter,
-  MAX_PAYLOAD_BYTES,
+  KV_LINK_LIMITS,
   requestsIn,
   type AskedRequest,
 } from '../../../src/links/forwarding/kv-frames.js';
@@ -77,7 +77,7 @@ test('the largest requests and answers that go over a link fit a frame that has 
   const entries = Array.from({ length: LIMITS.maxScanPage }, () => entry);
   frames.addAnswer(2, { type: 'scan', entries: [{ ...entry, key }, ...entries], cursor: key });
   expect(frames.isFull).toBe(true);
-  expect(frames.take().length).toBeLessThanOrEqual(MAX_PAYLOAD_BYTES);
+  expect(frames.take().length).toBeLessThanOrEqual(KV_LINK_LIMITS.maxPayloadBytes);
 });
 
 describe('a frame that no node would have written', () => {
