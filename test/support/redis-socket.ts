@@ -10,7 +10,9 @@ const CRLF = '\r\n';
 export class RedisSocket {
   readonly socket: Socket;
   private received = Buffer.alloc(0);
-  private chunks: Buffer[] = [];
+  /** The unused memory directly behind `received`. */
+  private spareBytes = 0;
+  private readonly chunks: Buffer[] = [];
   private hasEnded = false;
   private wake: (() => void) | undefined;
 
@@ -47,15 +49,14 @@ export class RedisSocket {
 
   /** The next reply as it came, in Latin-1. Rejects when the connection ends before it is whole. */
   async reply(): Promise<string> {
-    for (;;) {
-      const end = endOfReply(this.received, 0);
-      if (end !== undefined) {
-        const reply = this.received.toString('latin1', 0, end);
-        this.received = this.received.subarray(end);
-        return reply;
-      }
+    // The scan resumes where it stopped, so that a large reply takes linear time.
+    const scan: Scan = { at: 0, items: 1 };
+    while (!advance(this.received, scan)) {
       if (!(await this.more())) throw new Error(`the connection ended after "${this.received.toString('latin1')}"`);
     }
+    const reply = this.received.toString('latin1', 0, scan.at);
+    this.received = this.received.subarray(scan.at);
+    return reply;
   }
 
   /** All that comes until the other side hangs up. */
@@ -76,9 +77,19 @@ export class RedisSocket {
       });
     }
     if (this.chunks.length === 0) return false;
-    this.received = Buffer.concat([this.received, ...this.chunks]);
-    this.chunks = [];
+    for (const chunk of this.chunks.splice(0)) this.append(chunk);
     return true;
+  }
+
+  private append(chunk: Buffer): void {
+    let { received } = this;
+    const length = received.length + chunk.length;
+    if (chunk.length > this.spareBytes) {
+      received = Buffer.allocUnsafe(2 * length);
+      this.spareBytes = received.length - this.received.copy(received);
+    }
+    this.received = Buffer.from(received.buffer, received.byteOffset, length);
+    this.spareBytes -= chunk.copy(this.received, length - chunk.length);
   }
 
   private onEnd(): void {
@@ -96,16 +107,26 @@ export function request(...args: (string | Uint8Array)[]): Buffer {
 
 /** Behind the reply that begins at `from`; undefined while it is not whole. */
 export function endOfReply(bytes: Buffer, from: number): number | undefined {
-  const lineEnd = bytes.indexOf(CRLF, from);
-  if (lineEnd < 0) return undefined;
-  const type = String.fromCharCode(bytes[from] ?? 0);
-  const count = Number(bytes.toString('latin1', from + 1, lineEnd));
-  let at: number | undefined = lineEnd + 2;
-  if (type === '$' || type === '=') {
-    const end = count < 0 ? at : at + count + 2;
-    return end <= bytes.length ? end : undefined;
+  const scan = { at: from, items: 1 };
+  return advance(bytes, scan) ? scan.at : undefined;
+}
+
+/** A position within a reply, and the number of items that the reply has from there on. */
+interface Scan {
+  at: number;
+  items: number;
+}
+
+/** Skips the items that have arrived, and returns whether the reply is complete. */
+function advance(bytes: Buffer, scan: Scan): boolean {
+  for (; scan.items > 0; scan.items--) {
+    const lineEnd = bytes.indexOf(CRLF, scan.at);
+    if (lineEnd < 0) return false;
+    const type = String.fromCharCode(bytes[scan.at] ?? 0);
+    const count = Number(bytes.toString('latin1', scan.at + 1, lineEnd));
+    scan.at = lineEnd + 2;
+    if ('$='.includes(type) && count >= 0) scan.at += count + 2;
+    else if ('*~>%'.includes(type) && count > 0) scan.items += type === '%' ? 2 * count : count;
   }
-  const items = '*~>'.includes(type) ? count : type === '%' ? 2 * count : 0;
-  for (let i = 0; i < items && at !== undefined; i++) at = endOfReply(bytes, at);
-  return at;
+  return scan.at <= bytes.length;
 }
