@@ -10,7 +10,6 @@ const LONG = [
   'test/redis-clients/differential/differential.test.ts',
   'test/redis-clients/matrix/matrix.test.ts',
   'test/redis/collections/{backlog,large-collections}.test.ts',
-  'test/request-path/request-path.test.ts',
   'test/simulator/{many-seeds,minimize/minimize}.test.ts',
   'test/docs/{client-failover,code-blocks}.test.ts',
   'test/actors/ecc/memory-{cap,reclaim}.test.ts',
