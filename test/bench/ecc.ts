@@ -1,57 +1,33 @@
 /**
  * `npm run bench -- ecc` compares ecc mode with Raft mode on the same number of real processes, in one run. It measures
- * the cluster's bytes per entry and the cost of continuous overwrites; ops/s, latency and CPU time; event-loop delay;
- * the longest stall when a node is killed, and when it is gracefully stopped and rejoins; and the cost of many groups.
- * Options:
+ * the cluster's bytes per entry; the longest stall when a node is killed, and when it is gracefully stopped and
+ * rejoins; and the cost of many groups. Options:
  *
  *   --quick                       fewer entries, rounds and sizes: minutes instead of a good half hour
- *   --only=memory|groups|overwrite|speed|loop|stall|handover    one part, or several with commas between them
+ *   --only=memory|groups|stall|handover    one part, or several with commas between them
  *   --nodes=3|5                   memory of the clusters of this size only: RS(2,1) or RS(3,2)
- *   --entries=10000,100000        memory at these numbers of entries; groups and overwrite at the first of them
+ *   --entries=10000,100000        memory at these numbers of entries; groups at the first of them
  *   --json                        one JSON object instead of tables
  *
  * The largest clusters need 6 GiB of memory, and Raft mode needs as much disk space.
  */
 import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';
-import { measureLoopDelay, type LoopDelayPlan } from './ecc/event-loop.js';
 import { measureMemory, type MemoryPlan } from './ecc/memory.js';
 import { measureGroups, type GroupsPlan } from './ecc/groups.js';
 import { measureHandOvers, type HandOverPlan } from './ecc/hand-over.js';
 import { RS_2_1, RS_3_2 } from './ecc/shapes.js';
-import { measureOverwrites, type OverwritePlan } from './ecc/overwrite.js';
-import { measureSpeed, type SpeedPlan } from './ecc/speed.js';
 import { measureStalls, type StallPlan } from './ecc/stall.js';
-import {
-  groupsTable,
-  handOverTable,
-  loopTable,
-  memoryTable,
-  overwriteTable,
-  partsTable,
-  speedTable,
-  stallTable,
-} from './ecc/tables.js';
+import { groupsTable, handOverTable, memoryTable, partsTable, stallTable } from './ecc/tables.js';
 
 interface BenchPlan {
   readonly memory: MemoryPlan;
   readonly groups: GroupsPlan;
-  readonly overwrite: OverwritePlan;
-  readonly speed: SpeedPlan;
-  readonly loop: LoopDelayPlan;
   readonly stall: StallPlan;
   readonly handover: HandOverPlan;
 }
 
-const PARTS = [
-  'memory',
-  'groups',
-  'overwrite',
-  'speed',
-  'loop',
-  'stall',
-  'handover',
-] as const satisfies readonly (keyof BenchPlan)[];
+const PARTS = ['memory', 'groups', 'stall', 'handover'] as const satisfies readonly (keyof BenchPlan)[];
 
 const SIZES = [
   { keyBytes: 8, valueBytes: 9 },
@@ -70,9 +46,6 @@ const GROUPS: GroupsPlan = {
 const FULL: BenchPlan = {
   memory: { codes: [RS_3_2, RS_2_1], sizes: SIZES, counts: [10_000, 100_000, 1_000_000] },
   groups: GROUPS,
-  overwrite: { code: RS_3_2, sizes: SIZES.slice(1), entries: 100_000, rounds: 10 },
-  speed: { code: RS_3_2, inFlight: [1, 64, 512], rounds: 7, roundMs: 2_000 },
-  loop: { code: RS_2_1, inFlight: [64, 512], seconds: 60 },
   stall: { code: RS_3_2, rounds: 5 },
   handover: { code: RS_3_2, rounds: 3 },
 };
@@ -80,9 +53,6 @@ const FULL: BenchPlan = {
 const QUICK: BenchPlan = {
   memory: { codes: [RS_3_2, RS_2_1], sizes: SIZES, counts: [10_000, 100_000] },
   groups: { ...GROUPS, entries: 100_000 },
-  overwrite: { code: RS_3_2, sizes: SIZES.slice(1), entries: 20_000, rounds: 10 },
-  speed: { code: RS_3_2, inFlight: [1, 64, 512], rounds: 3, roundMs: 1_000 },
-  loop: { code: RS_2_1, inFlight: [64, 512], seconds: 20 },
   stall: { code: RS_3_2, rounds: 1 },
   handover: { code: RS_3_2, rounds: 1 },
 };
@@ -123,22 +93,6 @@ if (wanted.includes('groups')) {
   const rows = await measureGroups({ ...plan.groups, entries }, say);
   results.groups = rows;
   show(groupsTable(rows));
-}
-if (wanted.includes('overwrite')) {
-  const entries = Number(flags.entries?.split(',')[0] ?? plan.overwrite.entries);
-  const rows = await measureOverwrites({ ...plan.overwrite, entries }, say);
-  results.overwrite = rows;
-  show(overwriteTable(rows));
-}
-if (wanted.includes('speed')) {
-  const rows = await measureSpeed(plan.speed, say);
-  results.speed = rows;
-  show(speedTable(rows));
-}
-if (wanted.includes('loop')) {
-  const rows = await measureLoopDelay(plan.loop, say);
-  results.loop = rows;
-  show(loopTable(rows));
 }
 if (wanted.includes('stall')) {
   const rows = await measureStalls(plan.stall, say);

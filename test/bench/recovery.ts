@@ -2,8 +2,8 @@
  * `npm run bench -- recovery` kills and restarts a node of an RS(3,2) cluster of real processes, first while idle and
  * then under a load of sets. It also pauses the node for 5 s under that load, so that it keeps its memory.
  *
- * It reports the time until the cluster is fully redundant; the segment throughput in MB/s for data and parity holders,
- * next to that of the codec and of a data link in the same run; the bytes sent and kept; the nodes' CPU time; and the
+ * It reports the time until the cluster is fully redundant; the segment throughput in MB/s for data and parity holders;
+ * the bytes sent and kept; the nodes' CPU time; and the
  * sets served meanwhile. Without clients, the rates show how fast a resync can be. With clients, the sets show the
  * capacity that it leaves. Options:
  *
@@ -23,7 +23,6 @@ import { isFullyRedundant } from '../../src/cluster/redundancy.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { fill } from './ecc/entries.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
-import { measureReferences } from './recovery/references.js';
 import { measureReturn, type ReturnRow, type Scene } from './recovery/returns.js';
 
 const { values: flags } = parseArgs({
@@ -55,7 +54,6 @@ const scenes = flags.only.split(',').map((name) => {
 });
 const say = (line: string): void => void process.stderr.write(`${line}\n`);
 
-const references = await measureReferences(RS_3_2);
 const execArgv = flags.prof === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${resolve(flags.prof)}`];
 const cluster = await ProcessCluster.start({ ...eccShape(RS_3_2), execArgv }, { 'recovery-rate': flags.rate });
 const client = new DcacheClient({ endpoints: cluster.endpoints, codec: bufferCodec, timeoutMs: 20_000 });
@@ -76,7 +74,7 @@ try {
 }
 
 const machine = { cpus: cpus().length, model: cpus()[0]?.model, node: process.version };
-if (flags.json) process.stdout.write(`${JSON.stringify({ machine, references, rows }, null, 2)}\n`);
+if (flags.json) process.stdout.write(`${JSON.stringify({ machine, rows }, null, 2)}\n`);
 else {
   const rate = (value: number | undefined): string => (value === undefined ? '-' : value.toFixed(0));
   const percent = (part: number | undefined): string => (part === undefined ? '-' : `${(100 * part).toFixed(0)}%`);
@@ -109,8 +107,5 @@ else {
     percent(row.setsKeptRefilling),
     `${row.loopDelayMs.toFixed(1)} / ${row.loopDelayRefillingMs.toFixed(1)}`,
   ]);
-  process.stdout.write(`${plainTable([...head, 'sets kept', 'refilling', 'loop p99 ms'], cells)}\n\n`);
-  process.stdout.write(
-    `alone in one thread: codec ${rate(references.codec)} MB/s, link ${rate(references.link)} MB/s\n`,
-  );
+  process.stdout.write(`${plainTable([...head, 'sets kept', 'refilling', 'loop p99 ms'], cells)}\n`);
 }

@@ -1,18 +1,13 @@
 /** Formats the results as tables, next to the design targets. */
 import { plainTable } from '../../../src/cli/tables/tables.js';
 import { presentBytes } from '../../../src/base/amounts.js';
-import type { ScenarioResult } from '../../../src/bench/measure/rounds.js';
-import type { LoopDelayRow } from './event-loop.js';
 import type { GroupsRow } from './groups.js';
 import type { MemoryRow } from './memory.js';
 import type { HandOverRow } from './hand-over.js';
-import type { OverwriteRow } from './overwrite.js';
 import type { StallRow } from './stall.js';
 
 const MIB = 1024 * 1024;
 
-/** Under endless overwriting. */
-const LEAST_LIVE = 0.85;
 /** Of raft mode with as many nodes, at every size. */
 const MOST_OF_RAFT = 0.6;
 
@@ -72,74 +67,6 @@ export function groupsTable(rows: readonly GroupsRow[]): string {
     ]),
   );
   return `Memory of the whole cluster by its number of groups\n\n${table}`;
-}
-
-/** Under full load, ms. */
-const MOST_LOOP_DELAY_MS = 20;
-
-export function loopTable(rows: readonly LoopDelayRow[]): string {
-  const table = plainTable(
-    ['code', 'in flight', 'sets a second', 'samples', 'p50 ms', 'p99 ms', 'no processor'],
-    rows.map((row) => [
-      `RS(${row.k},${row.m})`,
-      row.inFlight,
-      row.setsPerSecond.toFixed(0),
-      row.samples,
-      `at most ${row.p50Ms}`,
-      `at most ${row.p99Ms}${row.p99Ms > MOST_LOOP_DELAY_MS ? ` (target ${MOST_LOOP_DELAY_MS})` : ''}`,
-      `${(100 * row.waitingShare).toFixed(0)}% of the time`,
-    ]),
-  );
-  return `How late timers of the main threads fire\n\n${table}`;
-}
-
-export function overwriteTable(rows: readonly OverwriteRow[]): string {
-  const head = [
-    'code',
-    'key + value',
-    'entries',
-    'written',
-    'live',
-    'least',
-    'writes',
-    'sent',
-    'for cleaning',
-    'growth',
-  ];
-  const percent = (share: number): string => `${(100 * share).toFixed(1)}%`;
-  const table = plainTable(
-    head,
-    rows.map((row) => [
-      `RS(${row.k},${row.m})`,
-      `${row.keyBytes} + ${row.valueBytes}`,
-      row.entries,
-      row.overwrites,
-      row.liveAfter >= LEAST_LIVE ? percent(row.liveAfter) : `${percent(row.liveAfter)} (below ${percent(LEAST_LIVE)})`,
-      percent(row.leastLive),
-      row.writeAmplification.toFixed(2),
-      row.sentPerByte.toFixed(2),
-      row.sentForCleaning.toFixed(2),
-      row.growth.toFixed(2),
-    ]),
-  );
-  return `Endless random overwrite: share of live bytes; bytes written to segments and sent between nodes, for each byte of key and value\n\n${table}`;
-}
-
-export function speedTable(rows: readonly ScenarioResult[]): string {
-  const head = ['system', 'operation', 'in flight', 'a second', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU s / million'];
-  return plainTable(
-    head,
-    rows.map(({ system, operation, inFlight, perSecond, p50Ms, p99Ms, p999Ms, cpuSecondsPerMillion }) => [
-      system,
-      operation,
-      inFlight,
-      perSecond,
-      p50Ms.toFixed(2),
-      p99Ms.toFixed(2),
-      p999Ms.toFixed(2),
-      cpuSecondsPerMillion?.toFixed(0) ?? '-',
-    ]),
-  );
 }
 
 export function stallTable(rows: readonly StallRow[]): string {

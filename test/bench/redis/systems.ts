@@ -4,6 +4,7 @@ import { Redis } from 'ioredis';
 import { redisVersion, startRedisServers, type TlsFiles } from '../../../src/bench/rivals/redis.js';
 import { parseAddress } from '../../../src/base/address.js';
 import type { Mode } from '../../../src/base/ids.js';
+import { versionOf } from '../../../src/bench/rivals/rival.js';
 import { keyOf } from '../../../src/bench/workload/entries.js';
 import { slotOf } from '../../../src/cluster/slots.js';
 import { freePorts } from '../../support/free-ports.js';
@@ -11,12 +12,9 @@ import { ProcessCluster, type NodeFlags } from '../../support/process-cluster.js
 import { eccShape, nameOf, raftShape, RS_2_1 } from '../ecc/shapes.js';
 import type { Door } from './lane.js';
 
-/** In the order in which they take turns. */
-export const SYSTEMS = ['dcache', 'redis', 'redis-wait'] as const;
-export type SystemName = (typeof SYSTEMS)[number];
+export type SystemName = 'dcache' | 'redis';
 
 export interface System {
-  readonly key: SystemName | 'cluster-clients' | 'bare-nodes';
   /** In tables. */
   readonly name: string;
   readonly doors: readonly Door[];
@@ -33,16 +31,8 @@ export function isInstalled(key: SystemName): boolean {
   return key === 'dcache' || redisVersion() !== undefined;
 }
 
-/** @param tls what all of them show; in plain text if left out */
-export function startSystem(key: SystemName, mode: Mode, signal: AbortSignal, tls?: TlsFiles): Promise<System> {
-  switch (key) {
-    case 'dcache':
-      return startDcache(mode, tls);
-    case 'redis':
-      return startRedis(key, 'Redis', 0, signal, tls);
-    case 'redis-wait':
-      return startRedis(key, 'Redis with WAIT 1', 1, signal, tls);
-  }
+export function startSystem(key: SystemName, mode: Mode, signal: AbortSignal): Promise<System> {
+  return key === 'dcache' ? startDcache(mode) : startRedis('redis-server', 0, signal);
 }
 
 export interface DcacheSystem extends System {
@@ -75,7 +65,6 @@ export async function startDcache(
     throw error;
   }
   return {
-    key: 'dcache',
     name: `dcache ${nameOf(shape)}`,
     doors: ports.map((port) => doorAt(port, tls)),
     pids: cluster.pids,
@@ -100,19 +89,23 @@ export async function asClusterClients(dcache: DcacheSystem, keys: number): Prom
     byPort.set(port, [...(byPort.get(port) ?? []), key]);
   }
   const doors = [...byPort].map(([port, own]) => ({ ...doorAt(port, undefined), keys: own }));
-  return { ...dcache, key: 'cluster-clients', name: `${name}, cluster clients`, doors, stop: () => Promise.resolve() };
+  return { ...dcache, name: `${name}, cluster clients`, doors, stop: () => Promise.resolve() };
 }
 
-async function startRedis(
-  key: SystemName,
-  name: string,
+/** @param program `redis-server`, `valkey-server`, or the path of either. */
+export async function startRedis(
+  program: string,
   replicas: number,
   signal: AbortSignal,
-  tls: TlsFiles | undefined,
+  tls?: TlsFiles,
+  flags: readonly string[] = [],
 ): Promise<System> {
-  const { ports, pids, stop } = await startRedisServers(replicas, signal, tls);
+  const { ports, pids, stop } = await startRedisServers(replicas, signal, tls, flags, program);
+  // Valkey also installs itself as redis-server, so the name is taken from the program's own output.
+  const release = versionOf(program)?.replace(/ server v=(\S+).*/, ' $1') ?? program;
+  const name = replicas === 0 ? release : `${release} with WAIT ${replicas}`;
   const doors = ports.slice(0, 1).map((port) => doorAt(port, tls));
-  return { key, name, doors, pids, replicas, lastWords: () => '', stop };
+  return { name, doors, pids, replicas, lastWords: () => '', stop };
 }
 
 function doorAt(port: number, tls: TlsFiles | undefined): Door {

@@ -1,37 +1,36 @@
 /** Formats the results as a Markdown table that also reads well in a terminal, with remarks on them. */
 import { MIN_ROUNDS, median, ratioOf, spreadOf } from '../../../src/bench/measure/statistics.js';
 import { presentRatio } from '../../../src/bench/report/ratios.js';
-import type { LapResult } from './lap.js';
-import { describeCell, type Row } from './measure.js';
-import type { SystemName } from './systems.js';
+import type { LapResult } from '../redis/lap.js';
+import { describeLoad, type Row } from './rounds.js';
 
 /** Of one core. From here on it is the generator that is measured. */
 const BUSY = 0.9;
 
 const perSecond = ({ answered, seconds }: LapResult): number => answered / seconds;
 
+/** The last target is the reference for ratios. */
 export function resultTable(rows: readonly Row[]): string {
-  const rivals = (['redis', 'redis-wait'] as const).filter((key) => rows.some(({ system }) => system.key === key));
   const head = [
     'Requests',
     'System',
-    'A second (least to most)',
-    ...rivals.map((key) => (key === 'redis' ? 'x Redis' : 'x Redis WAIT')),
+    'ops/s (least to most)',
+    `x ${rows.at(-1)?.target.name}`,
     'p50 ms',
     'p99 ms',
     'CPU µs each',
-    'Generator µs',
+    'Client µs',
     'Failed',
   ];
   const body = rows.map((row) => {
-    const { laps, system } = row;
+    const { laps, target } = row;
     const { median: middle, least, most } = spreadOf(laps.map(perSecond));
     const middleOf = (get: (lap: LapResult) => number): string => median(laps.map(get)).toFixed(2);
     return [
-      describeCell(row),
-      system.name,
+      describeLoad(row.load),
+      target.name,
       `${whole(middle)} (${whole(least)} to ${whole(most)})`,
-      ...rivals.map((key) => ratioTo(key, row, rows)),
+      ratioToLast(row, rows),
       middleOf(({ p50Ms }) => p50Ms),
       middleOf(({ p99Ms }) => p99Ms),
       middleOf(({ systemCpuSeconds, answered }) => (systemCpuSeconds * 1e6) / answered),
@@ -45,7 +44,7 @@ export function resultTable(rows: readonly Row[]): string {
 /** One line for each row with failed requests, and for each that the generator has held up. */
 export function remarks(rows: readonly Row[]): string[] {
   return rows.flatMap((row) => {
-    const name = `${row.system.name}, ${describeCell(row)}`;
+    const name = `${row.target.name}, ${describeLoad(row.load)}`;
     const failure = row.laps.findLast(({ failed }) => failed > 0)?.failure;
     const busy = median(row.laps.map(({ generatorCpuSeconds, seconds }) => generatorCpuSeconds / seconds));
     return [
@@ -56,10 +55,8 @@ export function remarks(rows: readonly Row[]): string[] {
 }
 
 /** Of requests a second; "overlap" when the rounds do not tell the two apart. */
-function ratioTo(key: SystemName, row: Row, rows: readonly Row[]): string {
-  const other = rows.find(
-    ({ system, operation, depth }) => system.key === key && operation === row.operation && depth === row.depth,
-  );
+function ratioToLast(row: Row, rows: readonly Row[]): string {
+  const other = rows.findLast(({ load }) => load === row.load);
   if (other === undefined || other === row) return '';
   if (row.laps.length < MIN_ROUNDS) return 'too few rounds';
   const ratio = ratioOf(row.laps.map(perSecond), other.laps.map(perSecond));
