@@ -1,4 +1,5 @@
 import { defineConfig } from 'vitest/config';
+import { BUILT_FILES, compiledSources } from './support/compiled-sources.js';
 import { TRIES_ALL } from './support/effort.js';
 import { LongestFirst } from './support/longest-first.js';
 
@@ -16,6 +17,7 @@ const LONG = [
 ];
 
 export default defineConfig({
+  plugins: [compiledSources],
   test: {
     pool: 'forks',
     // A worker goes through many files: to load the sources anew for each would take longer than most of the tests.
@@ -34,8 +36,7 @@ export default defineConfig({
     // Scenes with real processes could run side by side within a file as well (`--maxConcurrency 5`, where there are many cores). On two, nodes
     // take time of the processors even while they wait: five scenes a file took a third more of it than one, and a third longer.
     maxConcurrency: 1,
-    // Commands that run in the process of a test are the built ones.
-    server: { deps: { external: [/\/bundle\//] } },
+    server: { deps: { external: BUILT_FILES } },
     reporters: ['default'],
     sequence: { sequencer: LongestFirst },
   },

@@ -29,6 +29,7 @@ function failedAlone(command) {
 export async function runVitest({ config, all, command, args }) {
   mkdirSync(dirname(RESULTS), { recursive: true });
   rmSync(RESULTS, { force: true });
+  process.env.TEST_COMPILED = '1';
   if (all) process.env.TEST_ALL = '1';
   const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${RESULTS}`];
   const exitCode = await runAttached(

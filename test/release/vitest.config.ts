@@ -1,9 +1,12 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { BUILT_FILES, compiledSources } from '../support/compiled-sources.js';
 
 export default defineConfig({
   root: join(import.meta.dirname, '../..'),
+  plugins: [compiledSources],
   test: {
+    server: { deps: { external: BUILT_FILES } },
     include: ['test/release/**/*.test.ts'],
     pool: 'forks',
     // Clusters of up to five nodes, and compilers: two processors bear no more.
