@@ -28,13 +28,18 @@ import {
   type GetReply,
   type GetRequest,
   type KvRequest,
-  requestBytes,
   type ScanEntry,
 } from '../store/requests.js';
 import type { ScanReply } from '../store/scan/scan-page.js';
-import { type FastRequest, isLongScript, isScripted } from '../store/scripts.js';
+import { type FastRequest, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';
-import { type Counting, pendingOf, type PendingRequest } from './data/pending-request.js';
+import {
+  FIRST_PAUSE_MS,
+  Outcomes,
+  patienceWith,
+  SHORTAGE_PATIENCE_MS,
+  LONGEST_PAUSE_MS,
+} from './data/request-retries.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -48,75 +53,6 @@ export interface KvPlane extends Pick<
 const NOT_TOGETHER =
   'the keys of a transaction must be in one hash slot: give them a common hash tag, like {cart:7}items and ' +
   '{cart:7}total';
-
-/** The initial and maximum backoff between attempts of a request that was not executed. */
-const FIRST_PAUSE_MS = 2;
-const LONGEST_PAUSE_MS = 100;
-/**
- * How long a request waits while too few nodes are up. A briefly unreachable node is back by then, and a node that is
- * down takes longer than any client waits for a cache.
- */
-const SHORTAGE_PATIENCE_MS = 1_000;
-
-/** The rate at which a busy cluster accepts a large value. */
-const SLOWEST_BYTES_A_MS = 2 * 1024;
-
-const FLUSH_PATIENCE_MS = 60_000;
-
-/** Returns the timeout for a client that specifies none. It is longer for requests that involve more work. */
-function patienceWith(request: KvRequest): number {
-  if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
-  // These write the whole value anew, and nobody knows here how large it is.
-  const bytes =
-    request.type === 'append' || request.type === 'overwrite' ? LIMITS.maxValueBytes / 2 : requestBytes(request);
-  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytes / SLOWEST_BYTES_A_MS);
-}
-
-/** Counts the outcomes of the requests sent to the data plane, and retries them where that is wanted. */
-class Outcomes implements Counting {
-  private readonly service: RpcServer;
-
-  constructor(service: RpcServer) {
-    this.service = service;
-  }
-
-  /**
-   * @param from Undefined for a request forwarded by another node.
-   * @param pauseMs The backoff before a retry, or 0 for no retry.
-   */
-  begin(request: KvRequest, caller: Caller<KvAnswer>, from: string | undefined, pauseMs: number): PendingRequest {
-    const pending = pendingOf(request, caller);
-    pending.counting = this;
-    pending.from = from;
-    pending.pauseMs = pauseMs;
-    pending.askedAtMs = performance.now();
-    return pending;
-  }
-
-  onReply({ request, from, askedAtMs }: PendingRequest, answer: KvAnswer): void {
-    const ms = this.service.counts.onAnswered(request.type, 'OK', askedAtMs);
-    if (from !== undefined) this.service.activity.onReply(request, answer, ms, from);
-  }
-
-  onFailure(pending: PendingRequest, error: DcacheError): boolean {
-    const { request, from, askedAtMs, pauseMs, isPlaced } = pending;
-    if (pauseMs > 0 && !isPlaced && mayBeDoneLater(error, request) && this.asksAgain(pending, error)) return false;
-    const ms = this.service.counts.onAnswered(request.type, error.code, askedAtMs);
-    if (from !== undefined) this.service.activity.onFailure(request, error.code, ms, from);
-    return true;
-  }
-
-  /** Schedules a retry after a backoff, unless no time is left for one. */
-  private asksAgain(pending: PendingRequest, { code }: DcacheError): boolean {
-    const { request, pauseMs } = pending;
-    const patienceMs = code === 'NOT_ENOUGH_NODES' ? SHORTAGE_PATIENCE_MS : patienceWith(request);
-    const leftMs = Math.floor(pending.askedAtMs + patienceMs - performance.now() - pauseMs);
-    if (leftMs < 1) return false;
-    pending.pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS);
-    setTimeout(() => this.service.plane.ask(request, leftMs, false, pending.sequel()), pauseMs);
-    return true;
-  }
-}
 
 /** The numbers of keys in database 0 and in the other databases. */
 export interface KeyCounts {
@@ -440,16 +376,6 @@ function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
   } catch {
     return false; // whoever asks it the usual way is told why
   }
-}
-
-/**
- * Returns whether a failed request may be retried here. A stopping node will not execute it, so the client must ask
- * another node.
- */
-function mayBeDoneLater({ code, retryable }: DcacheError, request: KvRequest): boolean {
-  // A read-only script that was forwarded has changed nothing, whatever became of it.
-  if (code === 'OUTCOME_UNKNOWN') return isScripted(request) && request.script.readsOnly;
-  return retryable && code !== 'SHUTTING_DOWN';
 }
 
 /**

@@ -7,10 +7,8 @@ import type { Link, LinkProtocol } from '../../net/link.js';
 import { PubSubResponder } from './responder.js';
 import type { Message, Subject, Subscriber } from './channels.js';
 import type { PubSub } from './pubsub.js';
-import type { Answer, Question } from './questions.js';
+import { type Answer, type Question, NOTHING } from './questions.js';
 import { mayUseChannel } from './rights.js';
-
-const DONE: Answer = { numbers: [], names: [] };
 
 interface Listening extends Subscriber {
   readonly subject: Subject;
@@ -37,7 +35,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     const one = { subject, name, onMessage };
     listening.set(number, one);
     await pubSub.subscribe(subject, [name], one);
-    return DONE;
+    return NOTHING;
   };
 
   const stop = (number: number): void => {
@@ -50,7 +48,7 @@ export function linkSubscriberOf(pubSub: PubSub, link: Link, authContext: AuthCo
     if (question.type === 'listen') return listen(number, question.subject, question.name);
     if (question.type === 'unlisten') {
       stop(question.number);
-      return DONE;
+      return NOTHING;
     }
     if (question.type !== 'publish')
       throw new DcacheError('NOT_ALLOWED', 'only nodes of this cluster may send that request');

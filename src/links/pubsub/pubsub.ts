@@ -1,7 +1,6 @@
 /**
  * This module implements cluster-wide Pub/Sub. A message goes to the subscribers at this node and to every other node,
- * which delivers it to its own subscribers. Nothing is stored. The same links carry the wake-ups of clients that are
- * blocked on keys (service/waiting), and the invalidations of keys that clients cache (service/tracking).
+ * which delivers it to its own subscribers. Nothing is stored. key-signals.ts uses the same links.
  *
  * Invariant: when a subscription is confirmed, every node that is up has a link to the subscriber's node. Everything
  * published from then on therefore reaches the subscriber, and the messages of one publisher arrive in order and at
@@ -9,25 +8,19 @@
  * An unreachable node is retried, and no client waits for it.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Logger } from '../../base/log.js';
 import { LinkPool } from '../../net/link-pool.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
-import type { TopologyUpdates } from '../../service/topology.js';
-import { Interest, type InterestChange } from '../../service/tracking/interest.js';
-import { TrackedKeys } from '../../service/tracking/tracked-keys.js';
-import { type WaitQueueOwner, WaitQueues } from '../../service/waiting/wait-queues.js';
-import { Waits } from '../../service/waiting/waits.js';
-import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { Link, LinkProtocol } from '../../net/link.js';
 import type { Dialer } from '../../security/dialer.js';
 import { nowMs } from '../../system/real-timers.js';
+import { type KeyResponder, KeySignals, type KeySignalsDeps } from './key-signals.js';
 import { PubSubResponder } from './responder.js';
 import { Channels, Message, type Subject, type Subscriber } from './channels.js';
 import { Notifications } from './notifications.js';
 import { PeerLink } from './peer-link.js';
-import type { Answer, Question } from './questions.js';
+import { type Answer, type Question, NOTHING } from './questions.js';
 import { mayUseChannel } from './rights.js';
 
 /** The backoff before an unreachable node is retried. */
@@ -38,15 +31,9 @@ const PAUSE_MS = 500;
  */
 const HEARD_CHECK_MS = 1_000;
 
-const NOTHING: Answer = { numbers: [], names: [] };
-
-export interface PubSubDeps {
-  readonly topology: Pick<TopologyUpdates, 'current' | 'listen'>;
-  /** The address of the client port, as the other nodes know it. */
-  readonly ownAddress: string;
+export interface PubSubDeps extends KeySignalsDeps {
   readonly dialer: Dialer;
   readonly logger: Logger;
-  readonly watch: KeyWatch;
   /** Proposes the setting if this node is the Raft leader; otherwise calls `there` with the leader's client address. */
   readonly setKeyEvents: (letters: string, there: (leader: string) => Promise<void>) => Promise<void>;
 }
@@ -62,35 +49,22 @@ export class PubSub {
   readonly guests = new Map<Link, () => Connected>();
   readonly mayUse = mayUseChannel;
   private heardCheck: NodeJS.Timeout | undefined;
-  /** This node's clients that are blocked on keys. */
-  readonly waits: Waits;
-  /** The blocked clients of all nodes that wait for keys for which this node is primary. */
-  private readonly lines: WaitQueues;
-  readonly tracked: TrackedKeys;
+  private readonly keys: KeySignals;
+  readonly waits: KeySignals['waits'];
+  readonly tracked: KeySignals['tracked'];
   readonly notifications: Notifications;
   /** The addresses of the other nodes; undefined when they may have changed. */
   private addresses: readonly string[] | undefined;
   private closed = false;
 
   constructor(deps: PubSubDeps) {
-    const { topology, ownAddress, watch } = deps;
+    const { topology, watch } = deps;
     this.deps = deps;
     topology.listen(() => (this.addresses = undefined));
     this.notifications = new Notifications(watch, (channel, data) => void this.publish(false, channel, data));
-    this.lines = new WaitQueues(watch, eventLoopScheduler);
-    const interest = new Interest(watch, eventLoopScheduler, (keys) => Promise.resolve(this.tracked.onChanged(keys)));
-    const tell = async (address: string, change: InterestChange): Promise<boolean> => {
-      if (address !== ownAddress) return address !== '' && (await this.links.to(address)?.ask(change)) !== undefined;
-      interest.change(change);
-      return true;
-    };
-    this.tracked = new TrackedKeys({ topology, tell, scheduler: eventLoopScheduler });
-    const own = this.lines.open();
-    this.waits = new Waits({
-      topology,
-      keeperAt: (address) => (address === ownAddress ? own : address === '' ? undefined : this.links.to(address)),
-      scheduler: eventLoopScheduler,
-    });
+    this.keys = new KeySignals(deps, this.links);
+    this.waits = this.keys.waits;
+    this.tracked = this.keys.tracked;
   }
 
   /**
@@ -156,17 +130,12 @@ export class PubSub {
     this.heardBy.get(from)?.close();
     this.heardBy.set(from, link);
     this.links.resetBackoff(from);
-    const keeper = this.lines.open();
-    const interest = new Interest(this.deps.watch, eventLoopScheduler, async (names) => {
-      // By the end of its own link that node knows that it has missed something.
-      if ((await this.links.to(from)?.ask({ type: 'changed', names })) === undefined) link.close();
-    });
+    const keys = this.keys.respondTo(from, link);
     return new PubSubResponder({
       link,
-      answer: (question) => this.answer(question, keeper, interest),
+      answer: (question) => this.answer(question, keys),
       onClosed: (fault) => {
-        keeper.close();
-        interest.close();
+        keys.close();
         if (this.heardBy.get(from) === link) this.heardBy.delete(from);
         if (fault !== undefined) this.deps.logger.warn({ peer: from, cause: fault.message }, 'a link was dropped');
         if (!this.here.isEmpty) this.checkLater();
@@ -187,7 +156,7 @@ export class PubSub {
     for (const link of [...this.links.stop(), ...this.heardBy.values()]) link.close();
   }
 
-  private answer(question: Question, keeper: WaitQueueOwner, interest: Interest): Answer | Promise<Answer> {
+  private answer(question: Question, keys: KeyResponder): Answer | Promise<Answer> {
     switch (question.type) {
       case 'publish': {
         const { isSharded, channel, data } = question;
@@ -199,25 +168,12 @@ export class PubSub {
         return { numbers: [], names: this.here.names(question.subject) };
       case 'hear':
         return this.hear(question.address);
-      case 'turn':
-        return keeper.untilTurn(question.ticket).then((isTurn) => ({ numbers: [Number(isTurn)], names: [] }));
-      case 'leave':
-        keeper.leave(question.number);
-        return NOTHING;
-      case 'track':
-      case 'untrack':
-      case 'prefixes':
-        interest.change(question);
-        return NOTHING;
-      case 'changed':
-        this.tracked.onChanged(question.names);
-        return NOTHING;
       case 'notify':
         return this.proposeSetting(question.letters).then(() => NOTHING);
       case 'notifies':
         return this.notifications.untilSetting(question.letters).then(() => NOTHING);
       default:
-        throw new DcacheError('INVALID_ARGUMENT', `a node does not serve ${question.type} for another node`);
+        return keys.answer(question);
     }
   }
 

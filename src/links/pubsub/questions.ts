@@ -51,6 +51,8 @@ export interface Answer {
   readonly failure?: DcacheError;
 }
 
+export const NOTHING: Answer = { numbers: [], names: [] };
+
 /** The request types, whose indexes are their numbers on the wire. */
 const TYPES = [
   'publish',
