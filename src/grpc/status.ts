@@ -33,10 +33,14 @@ export function fromGrpcError(error: unknown, peer: string): DcacheError {
 }
 
 /**
- * The grpc-js message for a call that a stopping server refused. The call was not processed at all (RFC 9113, section
- * 8.7), so its outcome is known.
+ * Returns whether a stopping server refused the call, which then was not processed at all (RFC 9113, section 8.7).
+ * grpc-js does not expose the HTTP/2 error code, only a fixed text for it.
  */
-export const REFUSED = 'Stream refused by server';
+export function wasStreamRefused(error: unknown): boolean {
+  return (
+    isServiceError(error) && error.code === status.UNAVAILABLE && error.details.includes('Stream refused by server')
+  );
+}
 
 /**
  * Converts the failure of a state-changing call that was sent. gRPC reports UNAVAILABLE both when it cannot connect and
@@ -45,7 +49,7 @@ export const REFUSED = 'Stream refused by server';
 export function lostChange(error: unknown, peer: string): DcacheError {
   const failure = fromGrpcError(error, peer);
   const isOwnWord = isServiceError(error) && error.metadata?.get(CODE_KEY).length > 0;
-  if (failure.code !== 'UNREACHABLE' || isOwnWord || failure.message.includes(REFUSED)) return failure;
+  if (failure.code !== 'UNREACHABLE' || isOwnWord || wasStreamRefused(error)) return failure;
   const message = `${failure.message} while it was in flight; it may or may not have been applied`;
   return new DcacheError('OUTCOME_UNKNOWN', message, { cause: error });
 }

@@ -44,7 +44,7 @@ import { QuietConnection } from './quiet-connection.js';
 import { serviceDefinition } from '../service-definition.js';
 import { SessionDownloads } from './session-downloads.js';
 import { abortError, brokenError, timeoutError } from '../../net/request-outcomes.js';
-import { fromGrpcError, REFUSED } from '../status.js';
+import { fromGrpcError, wasStreamRefused } from '../status.js';
 import { OutgoingValues } from './value-pieces.js';
 
 const METHODS = serviceDefinition(KvDefinition);
@@ -387,7 +387,7 @@ export class SessionClient {
       const { code, message } = failure;
       if (code === 'WRONG_CLUSTER') return this.onStranger(stream);
       if (!heard && AT_THE_DOOR.has(code)) return this.onTurnedAway(stream, failure);
-      if (!heard && message.includes(REFUSED)) this.letGo(stream, () => new DcacheError('UNREACHABLE', message));
+      if (!heard && wasStreamRefused(error)) this.letGo(stream, () => new DcacheError('UNREACHABLE', message));
       else this.onBroken(stream, message);
     });
     stream.on('end', () => this.onBroken(stream, `${this.address} closed the session`));
