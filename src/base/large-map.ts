@@ -3,6 +3,7 @@
  * takes 50 ms at a quarter of a million entries and twice as long each time. Here the entries after the first few
  * thousand are spread over many maps. Entries keep their insertion order and cannot be deleted individually.
  */
+import { fnv1aOfText } from './fnv.js';
 
 const FIRST_ENTRIES = 16_384;
 /** The number of maps that later entries are spread over; a power of two. */
@@ -55,8 +56,6 @@ export class LargeMap<Value> implements Iterable<[string, Value]> {
   private mapOf(key: string): Map<string, Value> {
     const { first, later } = this;
     if (later === undefined || first.has(key)) return first;
-    let hash = 0;
-    for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193);
-    return later.parts[(hash >>> 16) & (PARTS - 1)] ?? first;
+    return later.parts[(fnv1aOfText(key) >>> 16) & (PARTS - 1)] ?? first;
   }
 }
