@@ -1,32 +1,38 @@
 /**
  * `npm run mutants -- [--mode raft|ecc|group|leases|near|scripts] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
  * of test/simulator/mutants/ one at a time, and runs the simulator until it detects each. It fails if a bug goes
- * undetected, if a mutation no longer applies, or if the unmodified program is reported as broken.
+ * undetected, if a mutation no longer applies, or if the unmodified program fails a seed that caught a bug.
+ *
+ * The seed that last caught a bug is tried first. A change to the sources can make it miss, which only costs time.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ECC_MUTATIONS } from '../test/simulator/mutants/ecc-mutations.mjs';
 import { MUTATIONS } from '../test/simulator/mutants/mutations.mjs';
 import { editsOf, sourceWithBug } from '../test/simulator/mutants/planting.mjs';
-import { prepare } from './prepare.mjs';
+import { ensureDependencies } from './tooling/dependencies.mjs';
 import { ROOT } from './tooling/files.mjs';
 import { ToolError, runCaptured, runMain } from './tooling/run.mjs';
 
-const LANES = 2;
+const LANES = availableParallelism();
+const NODE_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--single-threaded-gc'];
+const SEEDS_FILE = join(ROOT, 'test/simulator/mutants/catching-seeds.json');
+const catchingSeeds = JSON.parse(readFileSync(SEEDS_FILE, 'utf8'));
 const DEFAULT_MAX_SEEDS = 500;
 const DEFAULT_MAX_SEEDS_RARE = 10_000;
-/** By mode; `control`: seeds that the program without a bug has to pass. */
+/** The mutations by mode. */
 const MODES = {
-  raft: { mutations: MUTATIONS.filter(({ world }) => world === undefined), control: 200 },
+  raft: MUTATIONS.filter(({ world }) => world === undefined),
   // Every run has the raft scenario in which deposed leaders get scripts that write nothing.
-  scripts: { mutations: MUTATIONS.filter(({ world }) => world === 'scripts'), control: 40 },
-  ecc: { mutations: ECC_MUTATIONS.filter(({ world }) => world === undefined), control: 100 },
+  scripts: MUTATIONS.filter(({ world }) => world === 'scripts'),
+  ecc: ECC_MUTATIONS.filter(({ world }) => world === undefined),
   // One group under random interleavings reaches corners of the protocol that whole clusters seldom do.
-  group: { mutations: ECC_MUTATIONS.filter(({ world }) => world === 'group'), control: 60 },
+  group: ECC_MUTATIONS.filter(({ world }) => world === 'group'),
   // Leases and maps alone, under leaders that are deposed without knowing it.
-  leases: { mutations: ECC_MUTATIONS.filter(({ world }) => world === 'leases'), control: 60 },
-  near: { mutations: ECC_MUTATIONS.filter(({ world }) => world === 'near'), control: 60 },
+  leases: ECC_MUTATIONS.filter(({ world }) => world === 'leases'),
+  near: ECC_MUTATIONS.filter(({ world }) => world === 'near'),
 };
 const CONTROL = 'no bug';
 
@@ -63,10 +69,10 @@ async function buildHunt(mutation, outfile) {
     throw new ToolError(`${mutation.name} does not apply: the simulator does not use a file of it.`);
 }
 
-async function hunt(mode, mutation, folder, maxSeeds) {
-  const program = join(folder, `${mutation?.name ?? 'control'}.mjs`);
+async function hunt(mode, mutation, folder, seeds) {
+  const program = join(folder, `${mutation?.name ?? `control-${seeds[0]}`}.mjs`);
   await buildHunt(mutation, program);
-  const { exitCode, output } = await runCaptured([process.execPath, program, mode, '1', String(maxSeeds)]);
+  const { exitCode, output } = await runCaptured([process.execPath, ...NODE_FLAGS, program, mode, seeds.join()]);
   if (exitCode !== 0) throw new ToolError(`${mutation?.name ?? CONTROL}: the simulator itself failed.\n${output}`);
   return JSON.parse(output.trim().split('\n').at(-1));
 }
@@ -80,23 +86,35 @@ async function inLanes(tasks) {
 }
 
 /** Hunts what was chosen of one mode. Returns the names of the bugs that were not noticed. */
-async function huntAll(name, chosen, { control: controlSeeds, maxSeeds, folder }) {
+async function huntAll(mode, chosen, { maxSeeds, folder, record }) {
   const survivors = [];
-  const report = (bug, { caught, seeds, how }) =>
-    console.log(`${name.padEnd(8)}${bug.padEnd(44)}${String(seeds).padStart(5)} seeds  ${caught ? how : '-'}`);
-  const control = async () => {
-    const outcome = await hunt(name, undefined, folder, controlSeeds);
-    report(CONTROL, outcome);
-    if (outcome.caught) throw new ToolError(`The simulator takes the program without a bug for broken: ${outcome.how}`);
-  };
-  await inLanes([
-    ...(controlSeeds > 0 ? [control] : []),
-    ...chosen.map((mutation) => async () => {
-      const outcome = await hunt(name, mutation, folder, maxSeeds(mutation));
-      report(mutation.name, outcome);
-      if (!outcome.caught) survivors.push(mutation.name);
+  const caughtBy = new Set();
+  const report = (bug, { caught, seeds, seed, how }) =>
+    console.log(
+      `${mode.padEnd(8)}${bug.padEnd(44)}${String(seeds).padStart(5)} seeds  ${caught ? `seed ${seed}: ${how}` : '-'}`,
+    );
+  await inLanes(
+    chosen.map((mutation) => async () => {
+      const { name } = mutation;
+      const seeds = new Set([catchingSeeds[name] ?? 1]);
+      for (let seed = 1; seeds.size < maxSeeds(mutation); seed++) seeds.add(seed);
+      const outcome = await hunt(mode, mutation, folder, [...seeds]);
+      report(name, outcome);
+      if (!outcome.caught) return void survivors.push(name);
+      caughtBy.add(outcome.seed);
+      catchingSeeds[name] = outcome.seed;
+      if (record) writeFileSync(SEEDS_FILE, `${JSON.stringify(catchingSeeds, Object.keys(catchingSeeds).sort(), 2)}\n`);
     }),
-  ]);
+  );
+  // A failure counts only if the same seed passes without the bug.
+  await inLanes(
+    Array.from({ length: Math.min(LANES, caughtBy.size) }, (_, lane) => async () => {
+      const seeds = [...caughtBy].filter((_seed, i) => i % LANES === lane);
+      const outcome = await hunt(mode, undefined, folder, seeds);
+      report(CONTROL, outcome);
+      if (outcome.caught) throw new ToolError(`Seed ${outcome.seed} fails without a planted bug: ${outcome.how}`);
+    }),
+  );
   return survivors;
 }
 
@@ -107,6 +125,7 @@ Plants each bug of test/simulator/mutants/ in turn and runs the simulator until 
   --mode NAME       only those of ${Object.keys(MODES).join(', ')}
   --only NAME,NAME  only these
   --rare            those too that take thousands of seeds
+  --record          save the seeds that caught them, to be tried first next time
   --max-seeds N     give up after so many (${DEFAULT_MAX_SEEDS}, or ${DEFAULT_MAX_SEEDS_RARE} of a rare one)`;
 
 function parseFlags(args) {
@@ -116,6 +135,7 @@ function parseFlags(args) {
       options: {
         mode: { type: 'string' },
         only: { type: 'string' },
+        record: { type: 'boolean' },
         rare: { type: 'boolean' },
         'max-seeds': { type: 'string' },
         help: { type: 'boolean' },
@@ -143,22 +163,20 @@ await runMain(async (args) => {
   const maxSeeds = ({ rare }) => Number(values['max-seeds'] ?? (rare ? DEFAULT_MAX_SEEDS_RARE : DEFAULT_MAX_SEEDS));
   const names = values.only?.split(',');
   const chosenOf = (name) =>
-    MODES[name].mutations.filter((mutation) => names?.includes(mutation.name) ?? (values.rare || !mutation.rare));
+    MODES[name].filter((mutation) => names?.includes(mutation.name) ?? (values.rare || !mutation.rare));
   const count = modes.reduce((sum, name) => sum + chosenOf(name).length, 0);
   if (count === 0) {
-    const all = modes.flatMap((name) => MODES[name].mutations.map((mutation) => mutation.name));
+    const all = modes.flatMap((name) => MODES[name].map((mutation) => mutation.name));
     throw new ToolError(`--only takes names of mutations: ${all.join(', ')}.`, 2);
   }
-  await prepare();
+  await ensureDependencies();
   const folder = mkdtempSync(join(ROOT, 'node_modules', '.dcache-mutants-'));
   const survivors = [];
   try {
     for (const name of modes) {
       const chosen = chosenOf(name);
       if (chosen.length === 0) continue;
-      // Of no use again and again to somebody who works on one bug.
-      const control = names === undefined ? MODES[name].control : 0;
-      survivors.push(...(await huntAll(name, chosen, { control, maxSeeds, folder })));
+      survivors.push(...(await huntAll(name, chosen, { maxSeeds, folder, record: values.record })));
     }
   } finally {
     rmSync(folder, { recursive: true });

@@ -1,7 +1,7 @@
 /**
  * Runs seeds until one fails. This is the program into which bin/mutants.mjs builds an injected bug.
  *
- * The arguments are the mode, the first seed and the number of seeds. The mode is one of the cluster simulator's,
+ * The arguments are the mode and the seeds, separated by commas. The mode is one of the cluster simulator's,
  * `group` (one group under random interleavings), `leases` (only leases and maps), `near` (ecc mode with near
  * readers) or `scripts` (raft mode with scripts that write nothing).
  * The last line of the output is the outcome as JSON.
@@ -76,15 +76,15 @@ function thrown(play: () => void): string | undefined {
   }
 }
 
-async function hunt(mode: string, firstSeed: number, maxSeeds: number): Promise<HuntOutcome> {
-  for (let seeds = 1; seeds <= maxSeeds; seeds++) {
-    const seed = firstSeed + seeds - 1;
+async function hunt(mode: string, seeds: readonly number[]): Promise<HuntOutcome> {
+  for (const [i, seed] of seeds.entries()) {
     const how = await noticed(mode, seed);
-    if (how === undefined) continue;
-    return { caught: true, seeds, seed, how };
+    if (how !== undefined) return { caught: true, seeds: i + 1, seed, how };
   }
-  return { caught: false, seeds: maxSeeds, seed: undefined, how: '' };
+  return { caught: false, seeds: seeds.length, seed: undefined, how: '' };
 }
 
-const [mode = 'raft', firstSeed = '1', maxSeeds = '100'] = process.argv.slice(2);
-console.log(JSON.stringify(await hunt(mode, Number(firstSeed), Number(maxSeeds))));
+// Only the first line of an error is reported, and simulated nodes create many.
+Error.stackTraceLimit = 0;
+const [mode = 'raft', seeds = '1'] = process.argv.slice(2);
+console.log(JSON.stringify(await hunt(mode, seeds.split(',').map(Number))));
