@@ -242,11 +242,11 @@ describe('the image', () => {
   it('is tried by the hosted checks, on every version of Node that is supported', () => {
     const { jobs } = parse(read('.github/workflows/ci.yml')) as {
       readonly jobs: {
-        readonly test: { readonly strategy: { readonly matrix: { readonly node: readonly string[] } } };
+        readonly tests: { readonly strategy: { readonly matrix: { readonly node: readonly string[] } } };
         readonly image: { readonly steps: readonly { readonly run?: string }[] };
       };
     };
-    const tried = jobs.test.strategy.matrix.node;
+    const tried = jobs.tests.strategy.matrix.node;
     expect(tried).toEqual(['20', '22', '24', '26']);
     expect(read('README.md')).toContain(`(${tried.join(', ').replace(/, (\d+)$/, ' and $1')} are tested)`);
     expect(jobs.image.steps.some(({ run = '' }) => run.includes('docker build -f deploy/Dockerfile'))).toBe(true);
