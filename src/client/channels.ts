@@ -6,7 +6,8 @@ import type { Message, Subject } from '../links/pubsub/channels.js';
 import { PeerLink } from '../links/pubsub/peer-link.js';
 import type { Answer, Question } from '../links/pubsub/questions.js';
 import { Backoff } from '../net/backoff.js';
-import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
+import { pause } from '../system/pause.js';
+import { nowMs, queueMicrotask } from '../system/real-timers.js';
 import type { Dialer } from '../security/dialer.js';
 import { DcacheError } from '../base/errors.js';
 import { encodeKey, type Key } from './options.js';
@@ -174,8 +175,4 @@ export class ClientChannels {
     }
     this.isReturning = false;
   }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => void setTimeout(resolve, ms));
 }

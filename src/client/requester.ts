@@ -8,6 +8,7 @@ import { Backoff } from '../net/backoff.js';
 import { onAbort } from '../system/abort-listeners.js';
 import { SilentAddress } from '../grpc/channel.js';
 import { abortError } from '../net/request-outcomes.js';
+import { pause } from '../system/pause.js';
 import { clearTimeout, nowMs, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
@@ -204,18 +205,6 @@ function unknownAfterAll(last: DcacheError): DcacheError {
 /**
  * Waits before a retry. Returns early if the request is cancelled, and the next attempt then reports the cancellation.
  */
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      forgetSignal?.();
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    const forgetSignal = signal && onAbort(signal, end);
-  });
-}
-
 /** A write that holds a key's lock or is waiting for it. */
 interface Turn {
   readonly begin: () => void;

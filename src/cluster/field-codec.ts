@@ -14,8 +14,17 @@ export function writeNodeId(writer: ByteWriter, nodeId: NodeId): void {
   writer.lengthAndBytes(encoder.encode(nodeId));
 }
 
+export function writeText(writer: ByteWriter, text: string): void {
+  writer.lengthAndBytes(encoder.encode(text));
+}
+
+/** Reads a string. Invalid UTF-8 becomes replacement characters. */
+export function readText(reader: ByteReader): string {
+  return decoder.decode(reader.lengthAndBytes());
+}
+
 export function readNodeId(reader: ByteReader): NodeId {
-  const text = decoder.decode(reader.lengthAndBytes());
+  const text = readText(reader);
   if (!isNodeId(text)) throw new MalformedBytes('not a node id');
   return text;
 }

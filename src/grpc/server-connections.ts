@@ -16,6 +16,7 @@ import { createServer, isIP, type AddressInfo, type Server as NetServer, type So
 import { ServerCredentials, type Server } from '@grpc/grpc-js';
 import { parseAddress } from '../base/address.js';
 import { DcacheError } from '../base/errors.js';
+import { listenError } from '../net/listen.js';
 import { UNAUTHENTICATED_IDENTITY, type Identity } from '../service/access.js';
 import { AcceptedSockets } from '../net/accepted-sockets.js';
 import { MARK } from '../net/frame.js';
@@ -171,16 +172,6 @@ export async function bindGrpcServer(
 /** Returns the caller's identity, which is unauthenticated if its connection has closed. */
 export function identityOf(server: Server, call: { getPeer(): string }): Identity {
   return connections.get(server)?.identityOf(call.getPeer()) ?? UNAUTHENTICATED_IDENTITY;
-}
-
-function listenError(error: unknown, address: string, flag: string): DcacheError {
-  const { code, message } = error as NodeJS.ErrnoException;
-  if (code === 'EADDRINUSE') {
-    const way = `stop it, or choose another address with ${flag}`;
-    return new DcacheError('PORT_IN_USE', `another process listens on ${address}; ${way}`, { cause: error });
-  }
-  const told = `cannot listen on ${address} (${message}); choose another with ${flag}`;
-  return new DcacheError('CONFIG_INVALID', told, { cause: error });
 }
 
 /** Closes the server and its connections immediately, without notifying peers. */

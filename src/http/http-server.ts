@@ -5,10 +5,11 @@
  * client can make the server hold is bounded.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { asDcacheError, DcacheError } from '../base/errors.js';
 import { errorFields, type LogFields, type Logger } from '../base/log.js';
 import type { Role } from '../cluster/users/users.js';
+import { listenOn } from '../net/listen.js';
 import {
   type Access,
   type Identity,
@@ -257,17 +258,6 @@ function listenError(error: NodeJS.ErrnoException, host: string, port: number): 
   }
 }
 
-async function listen(server: Server, host: string, port: number): Promise<AddressInfo> {
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (error) => reject(listenError(error, host, port)));
-    server.listen(port, host, resolve);
-  });
-  const address = server.address();
-  // Only a server on a pipe has a string for an address, and only a closed one none.
-  if (address === null || typeof address === 'string') throw new DcacheError('INTERNAL', 'the HTTP server has no port');
-  return address;
-}
-
 /**
  * Bounds a server's connections. A new connection evicts the oldest idle one, so that clients holding connections open
  * cannot lock out a health check.
@@ -336,7 +326,9 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   if (guard !== undefined) guardConnections(server, guard);
   const sockets = new AcceptedSockets();
   sockets.watch(server);
-  const { port } = await listen(server, host, options.port);
+  const { port } = await listenOn(server, { host, port: options.port }, (error) =>
+    listenError(error, host, options.port),
+  );
   server.on('error', (error) => logger.error(errorFields(error), 'the HTTP server failed'));
   return { host, port, close: () => close(server, sockets) };
 }

@@ -5,9 +5,10 @@
  * cluster, node or code); it is no defence against forgery.
  */
 import type { DataPeer } from '../actors/ecc/ports.js';
-import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
+import { MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { isClusterId, isIncarnation, isNodeId, type NodeId } from '../base/ids.js';
+import { readText, writeText } from '../cluster/field-codec.js';
 import type { GroupMember } from '../cluster/map/cluster-map.js';
 import {
   DATA_LINK_VERSION,
@@ -197,13 +198,4 @@ function smallFrame(type: FrameType, write: (writer: ByteWriter) => void): Uint8
   const frame = writer.align(PAYLOAD_UNIT_BYTES).finish();
   sealFrame(type, frame);
   return frame;
-}
-
-function writeText(writer: ByteWriter, text: string): void {
-  writer.lengthAndBytes(new TextEncoder().encode(text));
-}
-
-/** Reads a string. Invalid UTF-8 becomes replacement characters. */
-function readText(reader: ByteReader): string {
-  return new TextDecoder().decode(reader.lengthAndBytes());
 }

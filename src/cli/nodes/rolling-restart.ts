@@ -10,6 +10,7 @@ import { isBack, rejoinProgress } from '../../cluster/redundancy.js';
 import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { serviceStateOf } from '../../reports/status/cluster-state.js';
 import { summary } from '../../reports/status/sentences.js';
+import { pause } from '../../system/pause.js';
 import { startCommand } from '../hints/start-command.js';
 
 const POLL_MS = 100;
@@ -83,7 +84,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, tell, wa
   let lastDone = -1;
   let index: number | undefined;
   for (;;) {
-    await pause();
+    await pause(POLL_MS);
     const report = await look();
     const node = report?.nodes.find((other) => other.nodeId === nodeId);
     check(hasLeft ? `${nodeId} is not back in sync` : `${nodeId} has not been restarted`);
@@ -130,7 +131,7 @@ async function untilTolerable(
       told = reason;
       check(`the cluster cannot serve without ${nodeId}: ${reason}`);
     } else check('no node of the cluster has replied');
-    await pause();
+    await pause(POLL_MS);
   }
 }
 
@@ -153,10 +154,6 @@ async function unlessUnreachable(report: Promise<ClusterReport>): Promise<Cluste
     if (error instanceof DcacheError && error.retryable) return undefined;
     throw error;
   }
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }
 
 /**

@@ -2,6 +2,7 @@
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { DcacheError } from '../../base/errors.js';
 import type { RecoveryEvent } from '../../reports/status/recovery-events.js';
+import { pause } from '../../system/pause.js';
 import { RecoveryWatch } from './recovery-watch.js';
 
 const POLL_MS = 250;
@@ -28,7 +29,7 @@ export async function watchRecovery(deps: WatchDeps): Promise<RecoveryWatch> {
     const nowMs = performance.now();
     for (const event of watch.observe(report, nowMs)) tell(event);
     if (watch.isOver(nowMs) || signal.aborted || nowMs - startedAtMs >= waitMs) return watch;
-    await pause(signal);
+    await pause(POLL_MS, signal);
   }
 }
 
@@ -40,16 +41,4 @@ async function look({ fetchReport }: WatchDeps, watch: RecoveryWatch): Promise<C
     if (watch.hasSeen && error instanceof DcacheError && error.retryable) return undefined;
     throw error;
   }
-}
-
-function pause(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, POLL_MS);
-    signal.addEventListener('abort', end, { once: true });
-  });
 }

@@ -16,8 +16,9 @@
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { ENTRY_KIND } from '../../base/entry-kind.js';
-import { isClusterId, isNodeId, isRaftId, type NodeId } from '../../base/ids.js';
+import { isClusterId, isRaftId } from '../../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from '../cluster-version.js';
+import { readNodeId, readText, writeText, readFormat } from '../field-codec.js';
 import { type Member, type MemberCommand, type Members, type Persist, PERSISTS } from './members.js';
 
 const FORMAT = 6;
@@ -63,7 +64,7 @@ export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuf
 export function decodeMemberCommand(bytes: Uint8Array): MemberCommand {
   const reader = new ByteReader(bytes);
   if (reader.uint8() !== ENTRY_KIND.members) throw new MalformedBytes('not a member command');
-  const command = readCommand(reader, readFormat(reader));
+  const command = readCommand(reader, readFormat(reader, 'list of nodes', 1, FORMAT));
   reader.end();
   return command;
 }
@@ -106,7 +107,7 @@ export function encodeAddedMembers(added: readonly Member[]): Uint8Array<ArrayBu
 export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
   if (context.length === 0) return [];
   const reader = new ByteReader(context);
-  const added = readMembers(reader, readFormat(reader));
+  const added = readMembers(reader, readFormat(reader, 'list of nodes', 1, FORMAT));
   reader.end();
   return added;
 }
@@ -131,7 +132,7 @@ export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
 /** Decodes the member list. Throws MalformedBytes on invalid input. */
 export function decodeMembers(bytes: Uint8Array): Members {
   const reader = new ByteReader(bytes);
-  const format = readFormat(reader);
+  const format = readFormat(reader, 'list of nodes', 1, FORMAT);
   const text = readText(reader);
   const clusterId = text === '' ? undefined : text;
   if (clusterId !== undefined && !isClusterId(clusterId)) throw new MalformedBytes('not a cluster id');
@@ -150,13 +151,6 @@ export function decodeMembers(bytes: Uint8Array): Members {
   };
   reader.end();
   return { clusterId, nextRaftId, expected, founders, list, version, ...settings };
-}
-
-function readFormat(reader: ByteReader): number {
-  const format = reader.uint8();
-  if (format < 1 || format > FORMAT)
-    throw new MalformedBytes(`list of nodes of format ${format}, this version reads 1 to ${FORMAT}`);
-  return format;
 }
 
 function writeMembers(writer: ByteWriter, members: readonly Member[]): void {
@@ -194,18 +188,4 @@ function readPersist(reader: ByteReader): Persist {
   const persist = PERSISTS[reader.uint8()];
   if (persist === undefined) throw new MalformedBytes('an unknown way to persist');
   return persist;
-}
-
-function readNodeId(reader: ByteReader): NodeId {
-  const nodeId = readText(reader);
-  if (!isNodeId(nodeId)) throw new MalformedBytes('not a node id');
-  return nodeId;
-}
-
-function writeText(writer: ByteWriter, text: string): void {
-  writer.lengthAndBytes(new TextEncoder().encode(text));
-}
-
-function readText(reader: ByteReader): string {
-  return new TextDecoder().decode(reader.lengthAndBytes());
 }

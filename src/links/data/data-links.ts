@@ -16,6 +16,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { GroupMember } from '../../cluster/map/cluster-map.js';
 import { NEWEST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
+import { listenError, listenOn } from '../../net/listen.js';
 import type { DataMessage } from '../../replication/messages.js';
 import { AcceptedSockets } from '../../net/accepted-sockets.js';
 import { type Security, UNPROTECTED } from '../../security/node-security.js';
@@ -204,32 +205,9 @@ export async function openDataLinks(options: DataLinksOptions): Promise<SocketDa
   const { buffers = new BufferPool() } = options;
   const parts = { self, clusterVersion, handler, scheduler, timings, record, buffers, dialer, onForwarding };
   const links = new SocketDataLinks(server, parts, security.guardNodes({ protocols: [], refusal: '' }));
-  await bind(server, listen);
-  server.on('error', (error) => options.logger.error(errorFields(error), 'the data port failed'));
-  return links;
-}
-
-async function bind(server: Server, listen: string): Promise<void> {
   const address = parseAddress(listen);
   if (address === undefined) throw new DcacheError('CONFIG_INVALID', `${listen} is not host:port`);
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => reject(listenError(error, listen)));
-    server.listen({ ...address, exclusive: true }, resolve);
-  });
-  server.removeAllListeners('error');
-}
-
-function listenError(error: NodeJS.ErrnoException, listen: string): DcacheError {
-  if (error.code === 'EADDRINUSE') {
-    return new DcacheError(
-      'PORT_IN_USE',
-      `another process listens on ${listen}; stop it, or choose another address with --data-listen`,
-      { cause: error },
-    );
-  }
-  return new DcacheError(
-    'CONFIG_INVALID',
-    `cannot listen on ${listen} (${error.message}); choose another with --data-listen`,
-    { cause: error },
-  );
+  await listenOn(server, { ...address, exclusive: true }, (error) => listenError(error, listen, '--data-listen'));
+  server.on('error', (error) => options.logger.error(errorFields(error), 'the data port failed'));
+  return links;
 }

@@ -8,11 +8,12 @@ import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
+import { readText } from '../../cluster/field-codec.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { DATABASES } from '../../store/databases.js';
 import { type Collection, collectionNumber, COLLECTIONS } from '../../store/collection.js';
 import { asRejection, type KeyReply, type ScanEntry } from '../../store/requests.js';
-import { flags, readText, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
+import { flags, readTime, REQUEST, SCRIPTED, writeTime } from './request-codec.js';
 
 /**
  * A reply on a link. `by-session` means that nothing was done, because the request or its reply is too large for a

@@ -11,6 +11,7 @@ import { assertNever } from '../../base/assert.js';
 import { MalformedBytes, type ByteReader } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { readText } from '../../cluster/field-codec.js';
 import { decodeChange, decodeFieldQuery, encodeChange, encodeFieldQuery } from '../../store/hashes/hash-codec.js';
 import {
   ALWAYS,
@@ -356,8 +357,4 @@ export function writeTime(writer: ByteWriter, ms: number | null): void {
 export function readTime(reader: ByteReader): number | null {
   const more = reader.varint();
   return more === 0 ? null : more - 1;
-}
-
-export function readText(reader: ByteReader): string {
-  return new TextDecoder().decode(reader.lengthAndBytes());
 }

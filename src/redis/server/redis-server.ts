@@ -5,6 +5,7 @@ import { assert } from '../../base/assert.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import { listenOn } from '../../net/listen.js';
 import type { Connected } from '../../reports/activity/connected-clients.js';
 import { AcceptedSockets } from '../../net/accepted-sockets.js';
 import { OPEN_PORT, type PortGuard } from '../../security/port-guard.js';
@@ -85,13 +86,9 @@ export class RedisServer {
   async listen(address: string): Promise<number> {
     const { host, port } = parseAddress(address) ?? {};
     assert(host !== undefined && port !== undefined, 'addresses of a configuration are valid');
-    await new Promise<void>((resolve, reject) => {
-      this.server.once('error', (error) => reject(listenError(error, address, this.flag)));
-      this.server.listen({ host, port, backlog: 4096 }, resolve);
-    });
+    const explain = (error: Error): Error => listenError(error, address, this.flag);
+    const bound = await listenOn(this.server, { host, port, backlog: 4096 }, explain);
     this.server.on('error', (error) => this.logger.error(errorFields(error), 'the Redis port failed'));
-    const bound = this.server.address();
-    assert(bound !== null && typeof bound === 'object', 'a server that listens has a port');
     return bound.port;
   }
 
