@@ -17,14 +17,14 @@ let folder: string;
 let program: string;
 
 beforeAll(async () => {
-  const letGo = await takeDefaultPorts();
   folder = mkdtempSync(join(tmpdir(), 'dcache-executable-'));
   for (const name of ['home', 'empty']) mkdirSync(join(folder, name));
   execFileSync(process.execPath, [join(ROOT, 'bin/package.mjs')], { stdio: ['ignore', 'inherit', 'ignore'] });
   const [made = ''] = readdirSync(join(ROOT, 'package')).filter((name) => name.endsWith(`-linux-${process.arch}`));
   program = join(ROOT, 'package', made, 'dcache');
-  return letGo;
 });
+// Other test files may use the ports while the executable is built.
+beforeAll(takeDefaultPorts);
 afterAll(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 
 const call = (...args: string[]): Child =>

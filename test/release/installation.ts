@@ -5,6 +5,7 @@
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { cp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -13,6 +14,19 @@ const MAX_LIST_BYTES = 16 * 1024 * 1024;
 
 interface Packed {
   readonly files: readonly { readonly path: string }[];
+}
+
+const lists = new Map<string, readonly string[]>();
+
+/** Returns the files of a package. npm compresses all of them to list them, so it is asked once. */
+export async function packedFiles(source = ROOT): Promise<readonly string[]> {
+  const known = lists.get(source);
+  if (known !== undefined) return known;
+  const list = ['pack', source, '--dry-run', '--json', '--ignore-scripts'];
+  const { stdout } = await promisify(execFile)('npm', list, { cwd: tmpdir(), maxBuffer: MAX_LIST_BYTES });
+  const paths = (JSON.parse(stdout) as readonly Packed[]).flatMap(({ files }) => files.map(({ path }) => path));
+  lists.set(source, paths);
+  return paths;
 }
 
 /** Nothing in here holds the event loop for long: clients of the test go on meanwhile. */
@@ -32,11 +46,9 @@ export class Installation {
 
   /** Replaces what is installed. @param source folder of a release; this build if left out */
   async install(source = ROOT): Promise<void> {
-    const list = ['pack', source, '--dry-run', '--json', '--ignore-scripts'];
-    const { stdout } = await promisify(execFile)('npm', list, { cwd: this.folder, maxBuffer: MAX_LIST_BYTES });
-    const files = (JSON.parse(stdout) as readonly Packed[]).flatMap((packed) => packed.files);
+    const paths = await packedFiles(source);
     await this.remove();
-    for (const { path } of files) await cp(join(source, path), join(this.folder, path));
+    await Promise.all(paths.map((path) => cp(join(source, path), join(this.folder, path))));
   }
 
   /** The files of the package are gone, and those that it needs are not. */

@@ -9,10 +9,12 @@ import { takeDefaultPorts, useDefaultLayout } from '../process/default-places.js
 import { RS_3_2 } from '../process/ecc-scene.js';
 import { Load } from '../process/load/load.js';
 import type { Child } from '../support/child.js';
-import { Installation } from './installation.js';
+import { Installation, packedFiles } from './installation.js';
 import { withRelease, type ReleaseScene } from './release-scene.js';
 import { RELEASES } from './releases.js';
 
+// Beside a cluster under load, this would take several times as long.
+beforeAll(() => packedFiles());
 beforeAll(takeDefaultPorts);
 
 const KEYS = Array.from({ length: 2_000 }, (_, i) => `kept ${i}`);

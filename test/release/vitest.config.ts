@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BUILT_FILES, compiledSources } from '../support/compiled-sources.js';
+import { LongestFirst } from '../support/longest-first.js';
 
 export default defineConfig({
   root: join(import.meta.dirname, '../..'),
@@ -14,6 +15,7 @@ export default defineConfig({
     isolate: false,
     testTimeout: 1_200_000,
     hookTimeout: 600_000,
+    sequence: { sequencer: LongestFirst },
     reporters: ['verbose'],
   },
 });

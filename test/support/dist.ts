@@ -2,9 +2,11 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 
 const root = new URL('../../', import.meta.url);
+let isChecked = false;
 
 /** Fails a test run on a folder without a build, or with half of one, with what to do about it. */
 export function requireBuild(): void {
+  if (isChecked) return;
   const bundled = new URL('bundle/cli/main.js', root);
   if (!existsSync(new URL('dist/base/errors.js', root)) || !existsSync(bundled)) {
     throw new Error('dist/ or bundle/ is missing: `npm run build` before the tests that start threads or processes');
@@ -17,4 +19,5 @@ export function requireBuild(): void {
   if (newer !== undefined) {
     throw new Error(`bundle/ is older than dist/${newer}: rm dist/.build-stamp && npm run build`);
   }
+  isChecked = true;
 }

@@ -4,6 +4,11 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** From the top of the project; files and folders that take longer than ten seconds, the longest first. */
 const LONG = [
+  'test/release/rolling-upgrade.test.ts',
+  'test/release/package.test.ts',
+  'test/release/executable.test.ts',
+  'test/release/data-folders.test.ts',
+  'test/release/replaced-package.test.ts',
   'test/simulator/many-seeds.test.ts',
   'test/kv-conformance/ecc.test.ts',
   'test/simulator/ecc/ecc-simulator.test.ts',
@@ -18,6 +23,8 @@ const LONG = [
   'test/redis-clients/',
   'test/simulator/simulator.test.ts',
   'test/cli/kv-commands.test.ts',
+  'test/redis/collections/backlog.test.ts',
+  'test/docs/code-blocks.test.ts',
 ];
 
 export class LongestFirst extends BaseSequencer {
