@@ -16,7 +16,7 @@ const NODES = 5;
 let folder: string;
 let program: string;
 
-beforeAll(async () => {
+beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'dcache-executable-'));
   for (const name of ['home', 'empty']) mkdirSync(join(folder, name));
   execFileSync(process.execPath, [join(ROOT, 'bin/package.mjs')], { stdio: ['ignore', 'inherit', 'ignore'] });

@@ -1,5 +1,5 @@
 /** This module times, counts and retries the requests that the RPC server sends to the data plane. */
-import { DcacheError } from '../../base/errors.js';
+import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Activity } from '../../reports/activity/activity.js';
 import type { RequestCounts } from '../../reports/activity/request-counts.js';

@@ -2,7 +2,7 @@
  * Encodes the messages of near-cache links. Each message starts with its kind, and a 0 ends the messages of a frame.
  * Decoded bytes are views of the payload.
  */
-import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import type { Promised, ReadAnswer, ToHolder, ToNode } from '../../service/near/messages.js';
 import { ALL_KEYS } from '../../store/watch/invalidations.js';

@@ -1,6 +1,6 @@
 /** This module defines the requests that nodes send each other about channels and blocked clients, and their frames. */
-import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
-import { ByteWriter } from '../../base/byte-writer.js';
+import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import type { ByteWriter } from '../../base/byte-writer.js';
 import { DcacheError, isErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { FrameCollector } from '../../net/frame-collector.js';

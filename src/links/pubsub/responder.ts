@@ -3,7 +3,7 @@
  */
 import { asDcacheError } from '../../base/errors.js';
 import type { Link, LinkProtocol, LinkLimits, LinkEnd } from '../../net/link.js';
-import { type Frame, LinkFault, unexpectedFrame } from '../../net/frame.js';
+import { type Frame, type LinkFault, unexpectedFrame } from '../../net/frame.js';
 import type { Message } from './channels.js';
 import { type Answer, Batch, type Question, questionsIn, PUBSUB_LIMITS } from './questions.js';
 
