@@ -1,6 +1,7 @@
 import { copyInto } from './bytes.js';
 
 const NO_ROOM = new Uint8Array(0);
+const LARGE_BYTES = 1024 * 1024;
 
 /**
  * Appends integers and byte strings to a buffer that grows by doubling. It serves the internal formats that must be
@@ -132,8 +133,15 @@ export class ByteWriter {
     return written;
   }
 
+  /** Makes room for `count` more bytes at once, which saves the copies of repeated doubling. */
+  reserve(count: number): void {
+    if (this.length + count > this.bytes.length) this.grow(count);
+  }
+
   private grow(count: number): void {
-    const grown = new Uint8Array(Math.max(16, this.length + count, this.bytes.length * 2));
+    // What follows a very large string is usually short, and should not cause another copy of it.
+    const spare = count > LARGE_BYTES ? count >> 4 : 0;
+    const grown = new Uint8Array(Math.max(16, this.length + count + spare, this.bytes.length * 2));
     grown.set(this.bytes.subarray(0, this.length));
     this.bytes = grown;
   }

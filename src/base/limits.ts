@@ -18,8 +18,18 @@ export const LIMITS = {
    */
   maxTransactionBytes: 1 * MIB,
   maxTransactionRequests: 10_000,
-  /** Limits the records that one change to a hash writes. The change is one log entry. */
+  /** Limits the buckets that one change to a hash writes. The change is one log entry. */
   maxHashChangeBytes: 8 * MIB,
+  /** The maximum size of a hash field or value, a member, a list element, or a field or value of a stream entry. */
+  maxElementBytes: 16 * MIB,
+  /** Limits a stored field: a hash field with its value, or a page with one element or stream entry. */
+  maxFieldBytes: 17 * MIB,
+  /** Only a time-sliced program reads a field above this size, because only its reply may be large. */
+  largeElementBytes: 512 * KIB,
+  /** Limits the large elements that one program carries and reads, which stay in memory until it ends. */
+  maxProgramElementBytes: 104 * MIB,
+  /** Limits the buckets and overflow records that one log entry writes (store/atomic-limit.ts). */
+  maxLargeChangeBytes: 44 * MIB,
   /**
    * Limits the elements that one atomic pop or stream read delivers from a key, and the total bytes that those of one
    * script or transaction deliver.
@@ -220,10 +230,10 @@ export const LIMITS = {
   /** The size at which an entry of a partition's log is split. An entry holds at least one location command. */
   maxEntryBytes: 1 * MIB,
   /**
-   * The maximum size of a message on a data link, such as the start of a transfer or everything that a holder has of a
-   * stripe.
+   * The maximum size of a message on a data link, such as an entry with a large element, or everything that a holder has
+   * of a stripe.
    */
-  maxDataMessageBytes: 16 * MIB,
+  maxDataMessageBytes: 64 * MIB,
   /**
    * The size at which the data-link messages of one event-loop iteration are split into frames. A frame holds at least
    * one message.
@@ -250,7 +260,7 @@ export const LIMITS = {
   /** Limits the bytes of values in one MGET reply. */
   maxRedisValuesReplyBytes: 256 * MIB,
   /** Limits the bytes queued on a data link that its socket has not accepted. Above this, the connection is closed. */
-  maxLinkBacklogBytes: 64 * MIB,
+  maxLinkBacklogBytes: 128 * MIB,
   /**
    * Limits the incoming connections to the data port: two per node, their replacements, and unknown peers that are
    * being disconnected.
@@ -317,7 +327,8 @@ assert(LIMITS.defaultRequestTimeoutMs <= LIMITS.maxRequestTimeoutMs, 'the defaul
 assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions < 31, 'a set of positions fits the bits of an integer');
 assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions <= LIMITS.maxNodes, 'a group fits its cluster');
 assert(LIMITS.maxEntriesPerChange * LIMITS.maxEntryBytes >= 2 * LIMITS.maxValueBytes, 'the largest change has indexes');
-assert(LIMITS.maxDataMessageBytes >= 2 * LIMITS.maxHashChangeBytes, 'a change of a hash fits a message');
+assert(LIMITS.maxDataMessageBytes >= LIMITS.maxLargeChangeBytes + 8 * MIB, 'a change of a hash fits a message');
+assert(LIMITS.maxLargeChangeBytes < LIMITS.maxValueBytes, 'a write of large elements fits a client message');
 assert(LIMITS.maxEntryBytes >= 4 * LIMITS.maxKeyBytes, 'an entry holds records of the longest key');
 assert(LIMITS.maxDataFrameBytes <= LIMITS.maxDataMessageBytes, 'the largest frame is one of a single message');
 assert(LIMITS.maxLinkBacklogBytes >= 2 * LIMITS.maxDataMessageBytes, 'a message can wait behind another');

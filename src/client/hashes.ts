@@ -14,7 +14,7 @@ export type ItemOrHash = ScanItem<Buffer, Buffer> & { readonly fields?: readonly
 
 /** Returns the size of the largest field, including its name, that can be written to a hash with this key. */
 export function maxFieldBytes(key: Uint8Array): number {
-  return LIMITS.maxTransactionBytes - 3 * key.length - 1024;
+  return LIMITS.maxFieldBytes - 3 * key.length - 1024;
 }
 
 /** Works like `scan`, but includes hashes. */

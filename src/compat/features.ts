@@ -74,6 +74,9 @@ export const FEATURE_VERSIONS = {
   smallRecords: 8,
   /** Lists and sorted sets may have the forms of types/tree-root.ts. */
   compactTrees: 8,
+
+  /** A collection element may have 16 MiB, and large fields have overflow records (store/hashes/overflow.ts). */
+  largeElements: 9,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -3,11 +3,19 @@
  * simplified if that is possible. Otherwise it waits briefly for the cluster version to rise, and is then refused.
  */
 import { asDcacheError, DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import { releaseOf } from '../cluster/cluster-version.js';
 import type { AuthContext } from '../service/access.js';
 import type { Ask, KvAnswer } from '../service/ask.js';
 import { isOfVersion2 } from '../store/commands/commands.js';
-import { type Caller, isAboutCollection, isAboutHash, type KvRequest } from '../store/requests.js';
+import {
+  type Caller,
+  isAboutCollection,
+  isAboutHash,
+  isOversized,
+  type KvRequest,
+  requestBytes,
+} from '../store/requests.js';
 import { isScripted } from '../store/scripts.js';
 import { type Feature, FEATURE_VERSIONS, type Features } from './features.js';
 import { emulateWithOldRequests } from './old-request-emulation.js';
@@ -15,6 +23,8 @@ import { emulateWithOldRequests } from './old-request-emulation.js';
 /** How long to wait for the cluster version to rise. A new cluster reaches the newest version sooner than this. */
 const RISING_MS = 2_000;
 const POLL_MS = 100;
+
+export const LARGE_ELEMENTS_NOT_YET = `elements above 1 MiB need release ${releaseOf(FEATURE_VERSIONS.largeElements)} on all nodes`;
 
 export interface VersionGateDeps {
   readonly features: () => Features;
@@ -34,7 +44,8 @@ export class VersionGate {
   /** Returns whether the request must go through `divert`, and updates `isOpen`. */
   isTooNew(request: KvRequest): boolean {
     const features = this.deps.features();
-    this.isOpen = features.collections;
+    this.isOpen = features.largeElements;
+    if (!features.largeElements && isOversized(request)) return true;
     return missingFeature(request, features) !== undefined || (!features.extendedRequests && isOfVersion2(request));
   }
 
@@ -51,6 +62,12 @@ export class VersionGate {
     ask: Ask,
   ): void {
     const missing = missingFeature(request, this.deps.features());
+    if (missing === undefined && isOversized(request)) {
+      const told = `the request has ${requestBytes(request)} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
+      return caller.onFailure(
+        new DcacheError('VALUE_TOO_LARGE', `${told}, and ${LARGE_ELEMENTS_NOT_YET}; nothing was changed`),
+      );
+    }
     if (missing === undefined) return this.emulate(authContext, request, caller, ask);
     const known = withoutHashes(request);
     if (known !== undefined) return again(known);

@@ -342,6 +342,8 @@ export class Node {
     await this.plane.persistence?.read();
     const pulse = newLivenessMemory();
     const beat = livenessWriter(pulse);
+    // A thread that fills one segment after another with a large element is busy, but does not hang.
+    this.memory.pool.onOpened = beat;
     const { timings, ecc } = config;
     this.stopMeasuring = measureEventLoopDelay(this.metrics.histogram('eventLoopDelay', {}), {
       periodMs: beatMs(Math.min(timings.hangMs, ecc?.timings.leaseMs ?? Infinity)),

@@ -19,6 +19,7 @@
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
+import { LIMITS } from '../base/limits.js';
 import { DATABASES, type MarkedCounts, NONE_MARKED } from '../store/databases.js';
 import { type Location, type SegmentLayout, UNIT_BYTES } from '../store/segments/layout.js';
 import type { RemoveReason } from '../store/segments/location-commands.js';
@@ -147,6 +148,11 @@ export class EntryWriter implements EntryVisitor {
     return this.writer.length;
   }
 
+  /** Prepares for commands with records of about this size. */
+  reserve(bytes: number): void {
+    if (bytes > 2 * LIMITS.maxEntryBytes) this.writer.reserve(bytes);
+  }
+
   open(segment: number, head: Head): void {
     this.writer.uint8(OPEN).varint(segment).uint8(HEADS.indexOf(head));
   }
@@ -183,6 +189,9 @@ export class EntryWriter implements EntryVisitor {
   /** Returns the entry, which the caller then owns, and empties the writer. */
   finish(header: EntryHeader): Uint8Array {
     const { length } = writeHeader(this.header, header);
+    // The buffer of a very large entry is handed over, so that it is neither copied nor retained.
+    if (this.writer.length > 2 * LIMITS.maxEntryBytes)
+      return this.header.moveTo(this.writer.skip(length).finishView().copyWithin(length, 0), 0);
     const entry = this.header.moveTo(this.buffers.take(length + this.writer.length), 0);
     return this.writer.moveTo(entry, length);
   }

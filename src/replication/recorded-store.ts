@@ -205,8 +205,9 @@ export class EntryRecorder implements LocationCommands {
 
   /** Records the changes of `work` in one entry, so that members get them atomically, like a transaction. */
   together(bytes: number, work: () => void): void {
+    if (!this.isWhole) this.makeSpace(bytes);
+    this.writer.reserve(bytes);
     if (this.isWhole) return work();
-    this.makeSpace(bytes);
     this.isWhole = true;
     try {
       work();

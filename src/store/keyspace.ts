@@ -10,6 +10,8 @@ export type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyAnswer, { rea
 
 /** Fields by their names in Latin-1. Values are shared and must not be modified. */
 export interface Fields {
+  /** Whether all nodes read the trees that large elements need (types/counted-btree.ts). */
+  readonly allowsLargeElements?: boolean;
   get(name: string): Uint8Array | undefined;
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;

@@ -83,7 +83,7 @@ export interface LongScript {
   readonly isOvertaken: boolean;
   /**
    * Returns the script's effects, which are valid as long as it is not overtaken. `unchanged` lists only the keys that
-   * expiry or eviction could invalidate.
+   * expiry or eviction could invalidate, unless the script writes large elements, which raft mode applies much later.
    */
   effects(): { readonly unchanged: readonly SeenKey[]; readonly requests: readonly KeyRequest[] };
   /** Releases the script. Call it whatever the outcome. */

@@ -19,7 +19,7 @@ import { FIRST_TAG } from './index/hash-index.js';
 import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
 import { KvDecisions } from './kv-decisions.js';
 import type { SegmentLayout } from './segments/layout.js';
-import type { LoggedWrite } from './log/logged-writes.js';
+import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
 import { type MemoryRules, sameRules } from './reclaim/memory-cap.js';
 import { removeKeys } from './remove-keys.js';
 import { storeRepacked } from './segments/repacking.js';
@@ -107,13 +107,14 @@ export class SegmentKvStore implements KvStore {
   }
 
   get memoryRules(): MemoryRules {
-    const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords } = this.segments.cap;
+    const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords, hasLargeElements } = this.segments.cap;
     return {
       maxBytes,
       policy,
       ...(keepsLarge ? { keepsLarge } : {}),
       ...(knowsCollections ? { knowsCollections } : {}),
       ...(hasSmallRecords ? { hasSmallRecords } : {}),
+      ...(hasLargeElements ? { hasLargeElements } : {}),
     };
   }
 
@@ -121,6 +122,7 @@ export class SegmentKvStore implements KvStore {
     if (!sameRules(rules, this.memoryRules)) this.segments.setCap(rules.maxBytes, rules.policy, rules.keepsLarge);
     this.segments.cap.knowsCollections ||= rules.knowsCollections === true;
     this.segments.cap.hasSmallRecords ||= rules.hasSmallRecords === true;
+    this.segments.cap.hasLargeElements ||= rules.hasLargeElements === true;
   }
 
   applyReadMarks(marks: readonly number[]): void {
@@ -155,6 +157,10 @@ export class SegmentKvStore implements KvStore {
         return this.uploads.add(this.segments, write);
       case 'finish':
         return this.uploads.finish(this.segments, this.decisions, write);
+      case 'execute': {
+        const uploaded = this.uploads.takeWrite(this.segments, write.upload);
+        return uploaded === undefined ? UPLOAD_GONE : this.apply(uploaded);
+      }
       case 'drop':
         this.uploads.drop(this.segments, write.upload);
         return undefined;
@@ -258,6 +264,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.setCap(before.cap.maxBytes, before.cap.policy);
     this.segments.cap.knowsCollections = before.cap.knowsCollections;
     this.segments.cap.hasSmallRecords = before.cap.hasSmallRecords;
+    this.segments.cap.hasLargeElements = before.cap.hasLargeElements;
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;
     before.dispose();

@@ -9,17 +9,20 @@
  * minus those of the other children, so the next change there need not write the branch: a push writes the root and one
  * leaf, at any height.
  *
+ * A large element has a leaf of its own, which is never the root, and which changes to its neighbours do not write.
+ *
  * Pages of any size are read. The larger ones of release 0.3.0 are split when something is inserted into them.
  */
 import { ByteReader } from '../base/byte-reader.js';
 import { bytesEqual, EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import type { Paced } from '../base/paced.js';
 import { PackedStrings } from '../base/packed-strings.js';
 import { PAGE_FIELD, ROOT_FIELD } from '../store/hashes/bucket-tables.js';
 import type { Fields } from '../store/keyspace.js';
 import { encodeChild, Page, shortestSeparator, withNumber } from './page.js';
-import { type TreeForm, TreeRoot } from './tree-root.js';
+import { MOST_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
 
 export interface OrderedOptions {
   /** Whether the elements are ordered by their bytes. */
@@ -30,6 +33,8 @@ export interface OrderedOptions {
   readonly pageBytes?: number;
   /** The size up to which the root holds all elements. The default is that of a page. */
   readonly rootBytes?: number;
+  /** Whether the tree may take the form `truncated`. */
+  readonly mayTruncate?: boolean;
 }
 
 /** A page is between half and completely full, so it has about 256 bytes. */
@@ -40,6 +45,8 @@ export const SEQUENCE_PAGE_BYTES = 448;
 export const ONE_PAGE_BYTES = 1024;
 /** A page may have this many items, and this many times its usual size, because each page costs a record. */
 const FEW_ITEMS = 4;
+/** An element above this size is large. */
+const LARGE_BYTES = 16 * 1024;
 /** The bytes that are read between two pauses, which take a few milliseconds. */
 const BYTES_A_PIECE = 128 * 1024;
 /** With more pages in memory, a command could do much work that its script is not charged for. */
@@ -62,6 +69,9 @@ export class CountedBTree {
   private readonly keyBytes: number;
   private readonly pageBytes: number;
   private readonly rootBytes: number;
+  private readonly mayTruncate: boolean;
+  /** See `Fields`. An element that earlier cluster versions refuse implies it. */
+  private allowsLarge: boolean;
   private root: Page;
   /** All other pages that have been read or created, by number. Their counts are all accurate. */
   private pages: Map<number, Page> | undefined;
@@ -77,6 +87,8 @@ export class CountedBTree {
     this.pageBytes = options.pageBytes ?? PAGE_BYTES;
     this.rootBytes = options.rootBytes ?? this.pageBytes;
     this.header = new TreeRoot(store.get(ROOT_FIELD));
+    this.mayTruncate = options.mayTruncate === true;
+    this.allowsLarge = store.allowsLargeElements === true;
     this.root = new Page(this.header.page);
   }
 
@@ -213,12 +225,45 @@ export class CountedBTree {
       if (page === undefined) return this.store.delete(PAGE_FIELD + number);
       page.implied = Math.min(page.implied, page.length - 1);
       page.hasPopped = false;
+      if (level > 0) this.maybeTruncate(page);
       this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : withNumber(page.implied, page.view));
     });
+    if (!this.isOnePage) this.maybeTruncate(this.root);
     this.changed = undefined;
     this.isRootChanged = false;
     if (this.count === 0) this.store.delete(ROOT_FIELD);
     else this.store.set(ROOT_FIELD, this.header.encode(this.root.view));
+  }
+
+  /** Cuts off the long separators of a branch, so that it stays small however much its elements have in common. */
+  private maybeTruncate(branch: Page): void {
+    if (branch.sizeBytes <= MOST_SEPARATOR_BYTES) return;
+    for (let index = 0; index < branch.length; index++) {
+      const separator = this.truncated(branch.firstAt(index));
+      if (separator.length < branch.firstAt(index).length) branch.setFirst(index, separator);
+    }
+  }
+
+  private truncated(separator: Uint8Array): Uint8Array {
+    if (separator.length <= MOST_SEPARATOR_BYTES || !this.mayTruncate || !this.allowsLarge) return separator;
+    this.header.form = 'truncated';
+    return separator.subarray(0, MOST_SEPARATOR_BYTES);
+  }
+
+  /** Works like `Page.childFor`, for a key that may begin with truncated separators. */
+  private childForLong(branch: Page, level: number, key: Uint8Array): number {
+    const prefix = key.subarray(0, MOST_SEPARATOR_BYTES);
+    const startOf = (index: number): Uint8Array => {
+      if (!bytesEqual(branch.firstAt(index), prefix)) return branch.firstAt(index);
+      let page = this.child(branch, index, level - 1);
+      for (let below = level - 2; below >= 0; below--) page = this.child(page, 0, below);
+      return page.element(0);
+    };
+    return branch.search(1, (index) => Buffer.compare(startOf(index), key) > 0) - 1;
+  }
+
+  private isLargeLeaf(items: number, bytes: number): boolean {
+    return items === 1 && bytes > LARGE_BYTES && this.allowsLarge;
   }
 
   /** @param number 0 for the root, which is written with every change. */
@@ -281,7 +326,8 @@ export class CountedBTree {
     let page = this.root;
     let number = 0;
     for (let level = this.header.height; level > 0; level--) {
-      const index = page.childFor(key);
+      const isLong = key.length >= MOST_SEPARATOR_BYTES && this.form === 'truncated';
+      const index = isLong ? this.childForLong(page, level, key) : page.childFor(key);
       path.push({ page, number, index });
       number = page.numberAt(index);
       page = this.child(page, index, level - 1);
@@ -304,7 +350,9 @@ export class CountedBTree {
   private insertAt(path: Step[], leaf: Step, element: Uint8Array): void {
     const { page, number, index } = leaf;
     this.addToCounts(path, 1);
-    const isAtEnd = index === page.length || (index === 0 && this.keyBytes === 0);
+    this.allowsLarge ||= element.length > LIMITS.maxTransactionBytes;
+    const isBeforeLarge = index === 0 && this.hasShortSeparators && this.isLargeLeaf(page.length, page.sizeBytes);
+    const isAtEnd = index === page.length || isBeforeLarge || (index === 0 && this.keyBytes === 0);
     const isFull = !this.fits(page.length + 1, page.sizeBytes + 1 + element.length, 0);
     const above = isAtEnd && isFull ? path.pop() : undefined;
     if (above === undefined) {
@@ -318,7 +366,11 @@ export class CountedBTree {
     fresh.splice(0, 0, element);
     const at = above.index + (index === 0 ? 0 : 1);
     above.page.addToCount(above.index, -1);
-    this.adopt(above.page, at, fresh, 0, page);
+    this.adopt(above.page, at, fresh, 0, isBeforeLarge ? undefined : page);
+    if (isBeforeLarge) {
+      above.page.setFirst(at, above.page.firstAt(at + 1));
+      above.page.setFirst(at + 1, this.truncated(shortestSeparator(element, page.element(0))));
+    }
     above.page.implied = at;
     this.markChanged(above.number, 1);
     this.split(path, above.page, at, 1);
@@ -331,7 +383,7 @@ export class CountedBTree {
 
   /** Every change writes the root, so it is kept small where the branches below it are rarely written. */
   private fitsRoot(items: number, bytes: number, level: number): boolean {
-    if (level === 0) return bytes <= this.rootBytes || items <= 1;
+    if (level === 0) return bytes <= this.rootBytes || (items <= 1 && !this.isLargeLeaf(items, bytes));
     return bytes <= (this.keyBytes === Infinity ? this.pageBytes : this.pageBytes / 4) || items <= 3;
   }
 
@@ -352,9 +404,10 @@ export class CountedBTree {
       above = { page: this.root, number: 0, index: 0 };
     }
     const isOversized = sizeBytes > 2 * this.pageBytes && length > FEW_ITEMS + 1;
-    const halves = isOversized
-      ? [page]
-      : [page, page.cut(isEven ? Math.min(page.middle, length - 1) : Math.max(1, at))];
+    const halves =
+      isOversized || length === 1
+        ? [page]
+        : [page, page.cut(isEven ? Math.min(page.middle, length - 1) : Math.max(1, at))];
     const pieces = halves.flatMap((half) => this.cutToFit(half, level));
     const { page: parent, number, index } = above;
     for (const [i, piece] of pieces.entries()) {
@@ -381,11 +434,15 @@ export class CountedBTree {
     let separator = this.firstOf(page, level);
     if (level === 0 && this.hasShortSeparators)
       separator = previous ? shortestSeparator(previous.element(previous.length - 1), separator) : EMPTY_BYTES;
-    parent.splice(index, 0, encodeChild(level === 0 ? page.length : page.countBefore(page.length), number, separator));
+    parent.splice(
+      index,
+      0,
+      encodeChild(level === 0 ? page.length : page.countBefore(page.length), number, this.truncated(separator)),
+    );
   }
 
   private get hasShortSeparators(): boolean {
-    return this.form === 'separated' || this.form === 'compact';
+    return this.form === 'separated' || this.form === 'truncated' || this.form === 'compact';
   }
 
   /** Removes up to `most` elements from rank `from` on, as far as they are on one page, and returns their number. */
@@ -443,7 +500,9 @@ export class CountedBTree {
     }
     if (this.count === 0) header.height = 0;
     while (header.height > 0 && this.root.length === 1) {
-      const only = this.child(this.root, 0, --header.height);
+      const only = this.child(this.root, 0, header.height - 1);
+      if (header.height === 1 && this.isLargeLeaf(only.length, only.sizeBytes)) break;
+      header.height--;
       this.drop({ page: this.root, number: 0, index: 0 }, 0, header.height);
       this.root = only;
     }

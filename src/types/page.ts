@@ -10,6 +10,8 @@ import { ByteSlab } from '../base/bytes.js';
 import type { PackedStrings } from '../base/packed-strings.js';
 
 const COUNT_BYTES = 4;
+/** Above this length, a native comparison is faster than a loop. */
+const LONG_BYTES = 1024;
 /** The allocator for pages, which live only for one command. */
 const SLAB = new ByteSlab();
 
@@ -192,6 +194,7 @@ export class Page {
   /** Compares the bytes from `start` to the end of item `index` with `key`. */
   private compare(start: number, index: number, key: Uint8Array): number {
     const length = this.startOf(index + 1) - start;
+    if (length > LONG_BYTES) return Buffer.compare(this.content.subarray(start, start + length), key);
     for (let i = 0, shared = Math.min(length, key.length); i < shared; i++) {
       const difference = (this.content[start + i] ?? 0) - (key[i] ?? 0);
       if (difference !== 0) return difference;
@@ -200,7 +203,7 @@ export class Page {
   }
 
   /** Returns the first index at which the monotonic predicate holds, or the length if there is none. */
-  private search(from: number, holds: (index: number) => boolean): number {
+  search(from: number, holds: (index: number) => boolean): number {
     let [low, high] = [from, this.length];
     while (low < high) {
       const middle = (low + high) >>> 1;

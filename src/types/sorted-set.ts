@@ -97,7 +97,7 @@ function scoreOnPage(page: Page, member: Uint8Array): number | undefined {
   return index < 0 ? undefined : scoreIn(page.element(index));
 }
 
-const SORTED = { isSorted: true, rootBytes: ONE_PAGE_BYTES };
+const SORTED = { isSorted: true, mayTruncate: true, rootBytes: ONE_PAGE_BYTES };
 const decode = (fields: CollectionFields): SortedSet => new SortedSet(fields);
 
 /** Compares members by score, then by their bytes. */
@@ -175,10 +175,11 @@ export class SortedSet implements OpenCollection {
     const { tree } = this;
     this.maybeConvert();
     if (old !== undefined) tree.removeAt(this.rankOf({ member: scored.member, score: old }));
+    const wasCompact = tree.form === 'compact';
     tree.add(elementOf(scored));
-    if (tree.form !== 'compact') this.index(scored);
+    if (!wasCompact) this.index(scored);
     else if (!tree.isOnePage) {
-      tree.convertTo('separated');
+      if (tree.form === 'compact') tree.convertTo('separated');
       for (const each of finished(this.slice(0, this.count))) this.index(each);
     }
   }

@@ -161,7 +161,8 @@ export class Stream implements OpenCollection {
 
   /** Returns the number of entries with a lower ID. */
   rankOf(id: bigint): number {
-    return this.tree.rankOf(idBytes(id));
+    // A consumer that waits for new entries must not read the last one, which may be large.
+    return id > this.lastId ? this.length : this.tree.rankOf(idBytes(id));
   }
 
   removeFirst(count: number): Paced<number> {

@@ -34,6 +34,16 @@ test('a hash is refused, with what to do about it', async () => {
   expect(asked).toEqual([]);
 });
 
+test('a large element is refused at once until all nodes support it', async () => {
+  const fields = [{ name: key, value: Buffer.alloc(2e6) }];
+  const ask = (): Promise<unknown> =>
+    cache.service.executeWithRetry(NODE_AUTH_CONTEXT, { type: 'change-hash', key, change: { type: 'set', fields } });
+  cache.clusterVersion = FEATURE_VERSIONS.largeElements - 1;
+  await expect(ask()).rejects.toThrow(/elements above 1 MiB need release .* on all nodes/);
+  cache.clusterVersion = FEATURE_VERSIONS.largeElements;
+  expect(await ask()).toMatchObject({ count: 1 });
+});
+
 test('databases are there as soon as all nodes know them, and nobody waits long for that', async () => {
   const { service } = cache;
   let isTold = false;

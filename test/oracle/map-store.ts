@@ -100,6 +100,8 @@ export class MapStore implements KvStore {
         return this.addPiece(write);
       case 'finish':
         return this.finish(write);
+      case 'execute':
+        throw new Error('the oracle takes writes to collections whole');
       case 'drop':
         this.uploads.delete(write.upload);
         return undefined;

@@ -85,18 +85,28 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   test('an invalid last element is refused before anything is written', async () => {
     expect(await ask(one, 'ZADD k', [...SCORED, 'x', 'y'])).toBe('-ERR value is not a valid float');
     expect(await ask(one, 'HSET k', [...PAIRS, 'x'])).toMatch(/^-ERR wrong number of arguments/);
-    expect(await ask(one, 'SADD k', [...NAMES, 'x'.repeat(2 * MIB)])).toMatch(/^-ERR an element has 2097152 bytes/);
+    expect(await ask(one, 'SADD k', [...NAMES, 'x'.repeat(17 * MIB)])).toMatch(/^-ERR an element has 17825792 bytes/);
     expect(await pipeline(one, ['EXISTS k', 'SET k v'])).toEqual([0, 'OK']);
     for (const head of ['SADD k', 'RPUSH k']) expect(await ask(two, head, NAMES)).toMatch(/^-WRONGTYPE/);
   });
 
-  test.each(['HSET k f', 'SADD k', 'RPUSH k', 'ZADD k 1', 'XADD k * f'])(
-    '%s refuses an element of 16 MiB and names the limit',
-    async (head) => {
-      for (const each of clients) expect(await ask(each, head, ['x'.repeat(16 * MIB)])).toMatch(/^-ERR .* 1048576 /);
-      expect(await lastReply(one, 'EXISTS k')).toBe(0);
-    },
-  );
+  test.each([
+    ['HSET k f', 'HGETALL k', 16],
+    ['SADD k', 'SPOP k', 3],
+    ['RPUSH k', 'BLPOP k 0', 3],
+    ['ZADD k 1', 'ZPOPMIN k', 3],
+    ['XADD k * f', 'XRANGE k - +', 3],
+  ])('%s and %s move an element of %i MiB between nodes', async (add, read, mebibytes) => {
+    const element = 'end'.padStart(mebibytes * MIB, 'abcdefg');
+    for (const [writer, reader] of [
+      [one, two],
+      [two, three],
+    ] as const) {
+      await ask(writer, add, [element]);
+      const reply: unknown[] = [await lastReply(reader, read)];
+      expect(reply.flat(3).includes(element)).toBe(true);
+    }
+  });
 
   test('a script reads a string of 16 MiB and returns it', async () => {
     const value = `${'x'.repeat(16 * MIB - 3)}end`;

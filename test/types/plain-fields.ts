@@ -4,6 +4,7 @@ import type { CollectionFields } from '../../src/store/keyspace.js';
 export class PlainFields implements CollectionFields {
   readonly key = Buffer.from('key');
   allowsCompactTrees = true;
+  allowsLargeElements = true;
   readonly fields = new Map<string, Uint8Array>();
   /** The numbers of reads, writes and written bytes since they were last set to 0. */
   reads = 0;

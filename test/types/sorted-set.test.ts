@@ -130,3 +130,28 @@ test.each([
   expect(runOn(fields, (set) => finished(set.remove(0, set.count)))).toEqual(model);
   expect(fields.fields.size).toBe(0);
 });
+
+test.each([0, 150])(
+  'members with long common prefixes keep their order if separators are truncated from step %i',
+  (from) => {
+    const [fields, prng] = [new PlainFields(), new Prng(1 + from)];
+    const model: ScoredMember[] = [];
+    for (let step = 0; step < 900; step++) {
+      fields.allowsCompactTrees = fields.allowsLargeElements = step >= from;
+      const prefix = '5'.repeat(prng.pick([0, 1_013, 1_015, 1_016, 2_000, 20_000]));
+      const scored = { member: fromLatin1(prefix + prng.below(200)), score: prng.below(2) };
+      runOn(fields, (set) => {
+        if (model.length > 0 && prng.chance(step % 450 < 250 ? 1 : 9, 10))
+          for (const gone of model.splice(prng.below(model.length), 2)) set.removeOne(gone);
+        else if (set.scoreOf(scored.member) === undefined) {
+          set.put(scored, undefined);
+          model.splice(model.findLastIndex((other) => inOrder(other, scored) < 0) + 1, 0, scored);
+        }
+      });
+      const [set, probe] = [new SortedSet(fields), prng.below(model.length + 1)];
+      expect(set.rankOf(scored)).toBe(model.filter((other) => inOrder(other, scored) < 0).length);
+      expect(set.at(probe)).toEqual(model[probe]);
+      if (step > from) expect(fields.get('r')?.length ?? 0).toBeLessThan(4_000);
+    }
+  },
+);

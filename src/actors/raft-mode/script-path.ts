@@ -8,6 +8,7 @@
 import { toLatin1 } from '../../base/bytes.js';
 import type { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { writesLargeElements } from '../../store/atomic-limit.js';
 import { withLastDeletes } from '../../store/log/last-deletes.js';
 import type { LogTime } from '../../store/log/log-clock.js';
 import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
@@ -30,8 +31,9 @@ export interface ScriptPathDeps {
   /** Returns the index of the next entry to be applied. */
   nextIndex(): number;
   readonly read: ReadKey;
-  /** Returns the corresponding setting of the store's `MemoryRules`. */
+  /** These return the corresponding settings of the store's `MemoryRules`. */
   knowsCollections(): boolean;
+  hasLargeElements(): boolean;
   /** Proposes a request ahead of the queued writes. Without `mustBeFirst`, it passes only those in its own entry. */
   propose(request: KvRequest, timeoutMs: number, caller: Caller, mustBeFirst: boolean): void;
   /** Schedules another call of `run`. */
@@ -54,6 +56,8 @@ export class ScriptPath {
   private waiting: PendingScript[] = [];
   /** The keys of scripts whose transaction is in flight. */
   private readonly busy = new Set<string>();
+  /** Those of them whose transaction takes many entries (upload-queue.ts). Long scripts wait for these too. */
+  private readonly uploading = new Set<string>();
   private overtaken = false;
   /** Scripts that a concurrent write has overtaken. Their next attempt goes first, so that they cannot starve. */
   private readonly repeated = new WeakSet<PendingScript>();
@@ -103,7 +107,11 @@ export class ScriptPath {
   private goOnWithLong({ timeMs, clockOffsetMs }: LogTime): boolean {
     const { engine, read, long, unlogged } = this.deps;
     const pending = this.waiting.find(
-      ({ request, settled }) => isLongScript(request) && !settled && !long.holdsUp(request),
+      (each) =>
+        isLongScript(each.request) &&
+        !each.settled &&
+        !long.holdsUp(each.request) &&
+        !keysOf(each).some((key) => this.uploading.has(key)),
     );
     if (pending === undefined) return false;
     const { request } = pending;
@@ -122,13 +130,16 @@ export class ScriptPath {
       type: 'transaction',
       key: request.key,
       unchanged,
-      ...withLastDeletes(requests),
       events,
-      atIndex: this.deps.nextIndex(),
+      ...(this.isUploaded(requests) ? { requests } : { ...withLastDeletes(requests), atIndex: this.deps.nextIndex() }),
       ...(mayUseReserve && { mayUseReserve }),
     } as const;
     this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [reply]);
     return true;
+  }
+
+  private isUploaded(requests: readonly KeyRequest[]): boolean {
+    return writesLargeElements(requests) && this.deps.hasLargeElements();
   }
 
   private takeGroups(): ReadonlySet<Group> {
@@ -214,13 +225,16 @@ export class ScriptPath {
   }
 
   private propose({ keys, scripts }: Group, request: Transaction, answers: readonly KvReply[]): void {
+    const isUploaded = this.isUploaded(request.requests);
     const settle = (each: (pending: PendingScript, place: number) => void): void => {
       for (const key of keys) this.busy.delete(key);
+      if (isUploaded) for (const key of keys) this.uploading.delete(key);
       scripts.forEach(each);
     };
     // The scripts accessed no key, so there is nothing to log and nothing that could be stale.
     if (request.unchanged.length === 0) return settle((pending, place) => pending.done(answers[place]!));
     for (const key of keys) this.busy.add(key);
+    if (isUploaded) for (const key of keys) this.uploading.add(key);
     for (const pending of scripts) pending.mayHaveApplied = true;
     const timeoutMs = Math.max(...scripts.map((pending) => pending.timeoutMs));
     const caller: Caller = {

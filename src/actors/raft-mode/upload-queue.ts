@@ -2,19 +2,29 @@
  * Queues large values on the leader and uploads them one at a time. Each value is proposed piece by piece, up to the
  * in-flight limit, followed by the write that makes it visible (store/log/logged-writes.ts). Nothing has happened until
  * that write is proposed, so an upload abandoned for any reason is definitely not applied; the store is told to drop
- * its pieces.
+ * its pieces. For a write with large collection elements, the pieces are those of the whole encoded write.
  */
 import { assertNever } from '../../base/assert.js';
-import type { LoggedWrite, ValueWrite } from '../../store/log/logged-writes.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import { writesLargeElements } from '../../store/atomic-limit.js';
+import { encodeWrite } from '../../store/commands/commands.js';
+import type { LoggedWrite } from '../../store/log/logged-writes.js';
+import { WRITE_OVERHEAD_BYTES } from '../../store/log/write-batch.js';
+import type { WriteRequest } from '../../store/requests.js';
+import { LIMITS } from '../../base/limits.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 
-export type PendingLarge = PendingRequest<ValueWrite>;
+export type PendingLarge = PendingRequest<WriteRequest>;
 
 export interface Upload {
   readonly number: number;
   readonly pending: PendingLarge;
+  /** Whether all other writes wait for it, so that none of them can invalidate its condition. */
+  readonly isExclusive: boolean;
+  /** What is uploaded, once its turn has come. */
+  content?: Uint8Array;
   /** The bytes proposed so far. */
   proposedBytes: number;
   /** The bytes proposed but not yet applied. */
@@ -34,20 +44,32 @@ export type UploadStep =
 
 export class UploadQueue {
   private readonly sizes: PieceSizes;
+  private readonly allowsWrites: () => boolean;
   private uploads: Upload[] = [];
   /** The numbers of abandoned uploads whose pieces are still in the store. */
   private dropped: number[] = [];
   private nextNumber = 1;
 
-  constructor(sizes: PieceSizes) {
+  /** @param allowsWrites Returns whether all nodes apply uploaded writes. */
+  constructor(sizes: PieceSizes, allowsWrites: () => boolean) {
+    this.allowsWrites = allowsWrites;
     this.sizes = sizes;
   }
 
-  /** Queues the write if its value is large, and returns whether it did. */
-  maybeAdd(pending: PendingRequest): boolean {
-    if (!isLarge(pending, this.sizes.largeValueBytes)) return false;
-    this.uploads.push({ number: this.nextNumber++, pending, proposedBytes: 0, inFlightBytes: 0 });
+  /** Queues the write if it is large, and returns whether it did. */
+  maybeAdd(pending: PendingLarge, isExclusive = false): boolean {
+    const { request } = pending;
+    const isLarge =
+      request.type === 'set' || request.type === 'append'
+        ? request.value.length > this.sizes.largeValueBytes
+        : pending.bytes > LIMITS.maxTransactionBytes && mayBeUploaded(request) && this.allowsWrites();
+    if (!isLarge) return false;
+    this.uploads.push({ number: this.nextNumber++, pending, isExclusive, proposedBytes: 0, inFlightBytes: 0 });
     return true;
+  }
+
+  get hasExclusive(): boolean {
+    return this.uploads.some(({ isExclusive, pending }) => isExclusive && !pending.settled);
   }
 
   get isEmpty(): boolean {
@@ -75,23 +97,26 @@ export class UploadQueue {
     }
     const { number, pending, proposedBytes } = upload;
     const { request } = pending;
-    if (proposedBytes === request.value.length) {
+    const isValue = request.type === 'set' || request.type === 'append';
+    const content = (upload.content ??= isValue ? request.value : encoded(pending));
+    if (proposedBytes === content.length) {
       // A piece that the log does not take has to be proposed again before the end.
       if (upload.inFlightBytes > 0) return undefined;
       this.uploads.shift();
+      if (!isValue) return { type: 'finish', upload, write: { type: 'execute', upload: number } };
       const write = { ...request, value: EMPTY_BYTES };
       return { type: 'finish', upload, write: { type: 'finish', upload: number, totalBytes: proposedBytes, write } };
     }
-    const bytes = request.value.subarray(proposedBytes, proposedBytes + this.sizes.pieceBytes);
+    const bytes = content.subarray(proposedBytes, proposedBytes + this.sizes.pieceBytes);
     if (upload.inFlightBytes + bytes.length > this.sizes.maxInFlightBytes) return undefined;
     upload.proposedBytes += bytes.length;
     upload.inFlightBytes += bytes.length;
-    const { key } = request;
+    const key = isValue ? request.key : EMPTY_BYTES;
     const write = {
       type: 'piece',
       upload: number,
       key,
-      totalBytes: request.value.length,
+      totalBytes: content.length,
       at: proposedBytes,
       bytes,
     } as const;
@@ -155,7 +180,18 @@ export class UploadQueue {
   }
 }
 
-function isLarge(pending: PendingRequest, aboveBytes: number): pending is PendingLarge {
-  const { request } = pending;
-  return (request.type === 'set' || request.type === 'append') && request.value.length > aboveBytes;
+/** A write that depends on its log index or on a noted miss is decided when it is proposed, so it cannot be uploaded. */
+function mayBeUploaded(request: WriteRequest): boolean {
+  if (request.type !== 'transaction') return request.type === 'change-hash';
+  const { requests, atIndex } = request;
+  const hasMiss = requests.some(
+    (part) => part.type === 'set' && part.condition.type === 'absent' && part.condition.miss !== undefined,
+  );
+  return atIndex === undefined && !hasMiss && writesLargeElements(requests);
+}
+
+function encoded({ request, bytes }: PendingLarge): Uint8Array {
+  const writer = new ByteWriter(bytes + WRITE_OVERHEAD_BYTES);
+  encodeWrite(writer, request);
+  return writer.finishView();
 }

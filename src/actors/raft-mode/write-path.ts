@@ -70,10 +70,11 @@ export class WritePath {
     sizes: PieceSizes = PIECE_SIZES,
     pack = (write: KeyWrite): KeyWrite => write,
     onDone?: WritePath['onDone'],
+    allowsLargeElements = (): boolean => false,
   ) {
     this.onDone = onDone;
     this.pack = pack;
-    this.uploads = new UploadQueue(sizes);
+    this.uploads = new UploadQueue(sizes, allowsLargeElements);
   }
 
   /** Whether any miss was noted in this term. Its computed value may still come, or be in flight. */
@@ -109,7 +110,7 @@ export class WritePath {
 
   /** Queues a write ahead of the others. */
   addFirst(write: PendingWrite): void {
-    this.queue.unshift(write);
+    if (!this.uploads.maybeAdd(write, true)) this.queue.unshift(write);
   }
 
   /**
@@ -117,6 +118,7 @@ export class WritePath {
    * visible before any of them (I40).
    */
   addFirstInEntry(write: PendingWrite): void {
+    if (this.uploads.maybeAdd(write)) return;
     let bytes = write.bytes + WRITE_OVERHEAD_BYTES;
     for (const queued of this.queue) bytes += queued.bytes + WRITE_OVERHEAD_BYTES;
     if (bytes <= LIMITS.maxAppendBytes) this.queue.unshift(write);
@@ -162,7 +164,7 @@ export class WritePath {
       batch = [];
       batchBytes = 0;
     };
-    const queue = this.queue.splice(0);
+    const queue = this.uploads.hasExclusive ? [] : this.queue.splice(0);
     for (const [place, write] of queue.entries()) {
       if (write.settled) continue;
       const { request } = write;
@@ -190,6 +192,8 @@ export class WritePath {
   }
 
   private settled(write: LoggedWrite): LoggedWrite {
+    // It may be that of a long script, which leaves out what it has deleted without finding it.
+    if (write.type === 'execute') this.noted.settle({ type: 'flush' });
     return write.type === 'finish' ? { ...write, write: this.noted.settle(write.write) } : write;
   }
 

@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { LinkLimits } from '../../net/link.js';
-import type { KvRequest } from '../../store/requests.js';
+import { type KvRequest, requestBytes } from '../../store/requests.js';
 import { isLongScript } from '../../store/scripts.js';
 import { FrameCollector } from '../../net/frame-collector.js';
 import { itemsIn } from '../../net/frame.js';
@@ -82,7 +82,10 @@ export function isSmall(request: KvRequest): boolean {
       return !request.withValues;
     case 'transaction':
       // A program that runs in time slices may hand out a large backlog.
-      return !isLongScript(request);
+      return !isLongScript(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;
+    case 'get':
+    case 'change-hash':
+      return requestBytes(request) <= LIMITS.maxTransactionBytes;
     default:
       return true;
   }

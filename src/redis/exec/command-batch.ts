@@ -128,7 +128,12 @@ class CallBatch implements Batch {
 
   async run(ask: Ask): Promise<void> {
     const { all } = this;
-    if ((all.length > 1 || all.some(needsBatch)) && (await this.tryTogether(ask))) return;
+    if (
+      this.bytes <= LIMITS.maxTransactionBytes &&
+      (all.length > 1 || all.some(needsBatch)) &&
+      (await this.tryTogether(ask))
+    )
+      return;
     for (const { call, resolve, reject } of all) await call.byItself(ask).then(resolve, reject);
   }
 

@@ -16,6 +16,7 @@ import { askCommands } from './atomic-commands.js';
 import { type Command, CommandError, isTimeSliced, type RepeatedElements, usesScatterGather } from './command.js';
 import type { BatchedCall } from './command-batch.js';
 import { runDirect } from './direct-command.js';
+import { checkElementSizes } from './element-size.js';
 import { forEachKey } from './multi-key.js';
 import { possibleRetries } from './program-retries.js';
 import { scatterGather } from './scatter-gather.js';
@@ -101,7 +102,8 @@ export class CommandCall implements BatchedCall {
     return this.replyFor(decodeReplies(encodedReply));
   }
 
-  byItself(ask: Ask): Promise<Reply> {
+  async byItself(ask: Ask): Promise<Reply> {
+    checkElementSizes(this.command, this.args, this.client.node.service.features.largeElements);
     const { elements } = this.command;
     return elements === undefined ? this.whole(ask) : this.wholeOrSplit(ask, elements);
   }
@@ -109,15 +111,17 @@ export class CommandCall implements BatchedCall {
   private async wholeOrSplit(ask: Ask, elements: RepeatedElements): Promise<Reply> {
     const { client, command, args, keys, protocol } = this;
     if (!isSplittable(command, args)) return this.whole(ask);
+    const { largeElements } = client.node.service.features;
+    const longest = largeElements ? args.reduce((most, { length }) => Math.max(most, length), 0) : 0;
+    // A step that is too large is halved instead of time-sliced, unless it is a single element.
+    const tryStep = (some: readonly Buffer[]): Promise<Reply | undefined> =>
+      new CommandCall(client, command, some, keys, undefined, protocol).tryAtomically(
+        ask,
+        !isSplittable(command, some),
+      );
     const reply =
-      (exceeds(args, LIMITS.maxTransactionBytes) ? undefined : await this.tryAtomically(ask, true)) ??
-      (await runSplit(elements, args, (some) =>
-        // A step that is too large is halved instead of time-sliced, unless it is a single element.
-        new CommandCall(client, command, some, keys, undefined, protocol).tryAtomically(
-          ask,
-          !isSplittable(command, some),
-        ),
-      ));
+      (exceeds(args, LIMITS.maxTransactionBytes + longest) ? undefined : await this.tryAtomically(ask, true)) ??
+      (await runSplit(elements, args, tryStep, largeElements));
     return reply ?? replyIn('tooLarge');
   }
 
@@ -140,6 +144,8 @@ export class CommandCall implements BatchedCall {
 
   private async timeSliced(ask: Ask): Promise<CommandReplies> {
     const { program, readsOnly } = this.script();
+    // A larger one has been time-sliced already.
+    if (program.length > LIMITS.maxTransactionBytes) return 'tooLarge';
     return (await askCommands(ask, this.keys, { program: asLongProgram(program), readsOnly })).replies;
   }
 

@@ -26,6 +26,8 @@ export interface ListRun {
   readonly executor: Executor;
   readonly runScript: RunScript;
   readonly watch: KeyWatch | undefined;
+  /** Returns the size of the large elements that the commands have carried or read so far. */
+  readonly largeBytes: () => number;
 }
 
 export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnswer {
@@ -59,7 +61,7 @@ export function* runCommandsTimeSliced(run: ListRun, list: CommandList<Buffer>):
     for (const words of list.commands) {
       const reply = scriptReply(run, words) ?? (yield* run.executor.executePaced(words));
       bytes += replyBytes(reply);
-      if (bytes > mostBytes + run.executor.quota.bytes) return tooLarge();
+      if (bytes > mostBytes + run.executor.quota.bytes + run.largeBytes()) return tooLarge();
       replies.push(writtenReply(yield* writtenInPieces(reply, list.protocol), list.protocol));
       if (replies.length % COMMANDS_A_SLICE === 0) yield;
     }

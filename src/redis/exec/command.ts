@@ -53,7 +53,7 @@ export interface RepeatedElements {
   readonly width: number;
   /** Throws a CommandError if the first argument of an element is invalid. */
   readonly check?: (first: Buffer) => unknown;
-  /** The factor by which the write of one large element typically exceeds its size. The default is 1. */
+  /** The factor by which the write of one large element typically exceeds its size, before cluster version 9. The default is 1. */
   readonly copies?: number;
   /** Whether the reply is the sum of the replies to the steps, or the last of them. */
   readonly reply: 'sum' | 'last';

@@ -23,6 +23,7 @@ export async function runDirectTransaction(
   ask: Ask,
   queued: readonly QueuedCommand[],
   unchanged: readonly SeenKey[],
+  hasFallback = true,
 ): Promise<readonly Reply[] | 'changed' | 'tooLarge'> {
   const parts = queued.map(validRequestsOf);
   const requests = parts.flat();
@@ -33,8 +34,8 @@ export async function runDirectTransaction(
     const answer = key && (await ask({ type: 'transaction', key, unchanged, requests }));
     if (answer?.type === 'transaction') ({ replies } = answer);
   } catch (error) {
-    // With watched keys there is no fallback, and the store's error names the size.
-    if (unchanged.length === 0 && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
+    // Without a fallback, the client gets the store's error, which names the size.
+    if (hasFallback && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return 'tooLarge';
     throw error;
   }
   if (replies === null) return 'changed';

@@ -33,6 +33,7 @@ import type { PublishedMessage } from '../scripts/published.js';
 import { arg, type Command, CommandError, hasArity, waysTogether } from './command.js';
 import { databaseNumber, NOT_YET } from './database-number.js';
 import type { DeliveryQuota } from './delivery-quota.js';
+import { checkElementSizes } from './element-size.js';
 import { type CommandContext, isPaced } from './handler.js';
 import { inDatabase, keysAmong } from './key-arguments.js';
 import { mayCreateKeys } from './unstorable-keys.js';
@@ -68,6 +69,8 @@ export interface ExecutorDeps {
   readonly onBytes: (bytes: number, fields: number) => void;
   /** See `KeyListener`. If omitted, no large string is read. */
   readonly admitsLargeString?: (bytes: number) => boolean;
+  /** See `KeyListener`. */
+  readonly onLargeElements: (bytes: number) => void;
   /** Called at each pause of a command that runs without time slicing. */
   readonly onPause: (() => void) | undefined;
 }
@@ -132,6 +135,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     return this.deps.admitsLargeString?.(bytes) === true;
   }
 
+  onLargeElements(bytes: number): void {
+    this.deps.onLargeElements(bytes);
+  }
+
   /**
    * Executes a command. A failure is returned as an error reply.
    * @param words The command's name and arguments.
@@ -161,7 +168,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
     this.requireUsable(request.key);
     const reply = this.overlay.execute(request);
-    this.deps.onBytes(handledBytes(this.overlay, request, reply), fieldsHandled(request, reply));
+    this.deps.onBytes(handledBytes(this.overlay, request, reply), fieldsHandled(this.overlay, request, reply));
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     if (this.command?.isDirect === true && this.events !== undefined) {
       for (const event of eventsOf(request, reply, this.nowMs))
@@ -183,6 +190,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     const { handler } = command;
     if (handler === undefined) return this.withoutKeys(command.name, words.slice(1));
     const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
+    // The store refuses what the cluster version does not allow yet.
+    checkElementSizes(command, args, true);
     this.command = command;
     this.readBytes = 0;
     this.firstEvent = this.events?.length ?? 0;
@@ -320,11 +329,16 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 }
 
-function fieldsHandled(request: KeyRequest, reply: KeyReply): number {
+function fieldsHandled(overlay: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {
   if (request.type === 'change-hash')
     return request.change.type === 'set' ? request.change.fields.length : namesOf(request.change).length;
   if (request.type !== 'get' || request.hash === undefined || reply.type !== 'get') return 0;
-  return request.hash.type === 'fields' ? request.hash.names.length : (reply.value?.length ?? 0) / USUAL_FIELD_BYTES;
+  if (request.hash.type === 'fields') return request.hash.names.length;
+  const bytes = reply.value?.length ?? 0;
+  if (bytes <= LIMITS.maxTransactionBytes) return bytes / USUAL_FIELD_BYTES;
+  // Most of such a reply is large elements.
+  const whole = overlay.execute({ type: 'inspect', key: request.key });
+  return Math.min((whole.type === 'inspect' && whole.fieldCount) || 0, LIMITS.maxTransactionBytes / USUAL_FIELD_BYTES);
 }
 
 function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {

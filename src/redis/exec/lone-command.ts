@@ -135,6 +135,7 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   readonly nowMs: number;
   readonly indexesGroups: boolean;
   readonly allowsCompactTrees: boolean;
+  readonly allowsLargeElements: boolean;
   readonly notify: CommandContext['notify'];
   readonly events: KeyEvent[] | undefined;
   /** The saved changes. */
@@ -154,6 +155,7 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
     this.nowMs = Math.floor(nowMs);
     this.indexesGroups = features.consumerIndexes;
     this.allowsCompactTrees = features.compactTrees;
+    this.allowsLargeElements = features.largeElements;
     const events: KeyEvent[] | undefined = wantsEvents ? [] : undefined;
     this.events = events;
     this.notify =

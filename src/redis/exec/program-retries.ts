@@ -1,15 +1,25 @@
 /**
  * Sends a program (a script or a list of commands) to the node that owns its keys, and retries it while it is refused for its size. A
  * refused attempt has no effect. The program runs in one step first, then in time slices, and then with a delivery limit that shrinks
- * until the result fits, so that a consumer makes progress at any backlog and with little free memory.
+ * until the result fits, so that a consumer makes progress at any backlog and with little free memory. A program that carries or
+ * reads a large element always runs in time slices, because only then may the request and its reply be large.
  */
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { assert } from '../../base/assert.js';
+import { bytesEqual } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
-import type { KeyRequest, Script } from '../../store/requests.js';
-import { asLongProgram, type ScriptedTransaction } from '../../store/scripts.js';
-import { isTooMuch, largestDeliveryIn, withDeliveryLimit } from '../scripts/program.js';
+import { atomicLimit } from '../../store/atomic-limit.js';
+import { type KeyRequest, requestBytes, type Script } from '../../store/requests.js';
+import { asLongProgram, isLongScript, type ScriptedTransaction } from '../../store/scripts.js';
+import {
+  isTooMuch,
+  largestDeliveryIn,
+  longestArgumentIn,
+  NEEDS_SLICING,
+  withDeliveryLimit,
+} from '../scripts/program.js';
 
 const FIRST_DELIVERY_LIMIT = 16_384;
 const SHRINK_FACTOR = 4;
@@ -66,6 +76,11 @@ export async function askWithRetries(
   { program, readsOnly }: Script,
   { maySlice, mayLimit }: Retries,
 ): Promise<ProgramResult> {
+  if (carriesLargeElement(keys, { program, readsOnly }))
+    return {
+      encodedReply: await askProgram(ask, keys, { program: asLongProgram(program), readsOnly }),
+      limit: Infinity,
+    };
   let [isSliced, limit] = [false, Infinity];
   let refusal: Uint8Array | DcacheError | undefined;
   while (limit >= 1) {
@@ -78,13 +93,30 @@ export async function askWithRetries(
       continue;
     }
     refusal = outcome;
-    if (outcome instanceof Uint8Array && maySlice && !isSliced) isSliced = true;
+    if (outcome instanceof Uint8Array && !isSliced && (maySlice || bytesEqual(outcome, NEEDS_SLICING))) isSliced = true;
     else if (mayLimit) limit = limit === Infinity ? FIRST_DELIVERY_LIMIT : shrink(limit);
     else break;
   }
   assert(refusal !== undefined, 'only a refusal leads to a delivery limit');
   if (refusal instanceof DcacheError) throw refusal;
   return { encodedReply: refusal, limit: Infinity };
+}
+
+/**
+ * Returns whether a program exceeds the plain limit of a request.
+ * @throws DcacheError VALUE_TOO_LARGE if its longest argument does not justify that.
+ */
+function carriesLargeElement(keys: readonly Uint8Array[], script: Script): boolean {
+  if (script.program.length <= LIMITS.largeElementBytes) return false;
+  const request = requestFor(keys, script);
+  const bytes = requestBytes(request);
+  if (bytes <= LIMITS.maxTransactionBytes || isLongScript(request)) return false;
+  const most = atomicLimit(longestArgumentIn(script.program));
+  if (bytes <= most) return true;
+  throw new DcacheError(
+    'VALUE_TOO_LARGE',
+    `the arguments have ${bytes} bytes, at most ${most} are allowed; nothing was changed`,
+  );
 }
 
 /** Returns the next smaller limit, or 0 if there is none. */

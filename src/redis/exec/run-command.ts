@@ -83,8 +83,10 @@ export function runCommand(client: RedisClient, command: Command, args: readonly
 }
 
 /** Returns whether a direct command is so large that it must keep its position in the ordering if it is refused. */
-function mayNeedSplitting({ elements }: Command, args: readonly Buffer[]): boolean {
-  return elements !== undefined && (args.length > ITEMS_A_PIECE || exceeds(args, SMALL_WRITE_BYTES));
+function mayNeedSplitting({ elements, name }: Command, args: readonly Buffer[]): boolean {
+  return (
+    (elements !== undefined || name === 'hsetnx') && (args.length > ITEMS_A_PIECE || exceeds(args, SMALL_WRITE_BYTES))
+  );
 }
 
 /**

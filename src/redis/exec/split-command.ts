@@ -38,18 +38,20 @@ export function exceeds(args: readonly Buffer[], maxBytes: number): boolean {
 
 /**
  * Runs the command in steps. Returns undefined, without any effect, if even its first element is too much.
+ * @param allowsLarge Whether the cluster has the feature `largeElements`.
  * @throws DcacheError OUTCOME_UNKNOWN if a step other than the first fails.
  */
 export async function runSplit(
   elements: RepeatedElements,
   args: readonly Buffer[],
   tryStep: TryStep,
+  allowsLarge = false,
 ): Promise<Reply | undefined> {
   const { width } = elements;
   const start = elements.start(args);
   const fixed = args.slice(0, start);
   const pace = new Pace();
-  await pace.through(checkAll(elements, args, start));
+  await pace.through(checkAll(elements, args, start, allowsLarge));
   let [size, successes] = [STEP_ELEMENTS, 0];
   let total: Reply = 0;
   for (let from = start; from < args.length;) {
@@ -81,9 +83,16 @@ export async function runSplit(
 }
 
 /** Finds what would make a later step fail, so that the command is refused before anything is written. */
-function* checkAll(elements: RepeatedElements, args: readonly Buffer[], start: number): Paced<void> {
+function* checkAll(
+  elements: RepeatedElements,
+  args: readonly Buffer[],
+  start: number,
+  allowsLarge: boolean,
+): Paced<void> {
   const { width, check, copies = 1 } = elements;
-  const most = Math.floor((LIMITS.maxTransactionBytes - OVERHEAD_BYTES - 3 * arg(args, 0).length) / copies);
+  const most = allowsLarge
+    ? LIMITS.maxFieldBytes - OVERHEAD_BYTES
+    : Math.floor((LIMITS.maxTransactionBytes - OVERHEAD_BYTES - 3 * arg(args, 0).length) / copies);
   for (let at = start, count = 1; at < args.length; at += width, count++) {
     check?.(arg(args, at));
     const bytes = elementBytes(args, at, width);

@@ -19,6 +19,7 @@ import { keysAmong } from './key-arguments.js';
 import { forEachKey } from './multi-key.js';
 import { Pace } from './pacing.js';
 import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
+import { exceeds } from './split-command.js';
 import { routingKeys } from './unstorable-keys.js';
 import { isSameAsWatched, seeKey } from './watched-keys.js';
 
@@ -124,8 +125,14 @@ async function tryAtomically(
   try {
     outcome = await client.requests.alone(async (ask) => {
       const calls = sent.map((step) => step.queued);
-      if (calls.every(isDirectCall) && watched.every(({ stamp }) => stamp === undefined))
-        return runDirectTransaction(ask, calls, watched);
+      // Only a program checks the size of a large element, and can return one.
+      const mayBeLarge =
+        service.features.largeElements && calls.some(({ command }) => ['hash', 'set'].includes(command.group));
+      const isLarge = mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes));
+      if (!isLarge && calls.every(isDirectCall) && watched.every(({ stamp }) => stamp === undefined)) {
+        const direct = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
+        if (direct !== 'tooLarge' || !mayBeLarge) return direct;
+      }
       const commands = sent.map(
         ({ queued: { command, args }, listed }) => listed?.words ?? [Buffer.from(command.name), ...args],
       );

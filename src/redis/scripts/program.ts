@@ -247,14 +247,24 @@ export const TOO_MUCH_AT_ONCE = fromLatin1(
 );
 
 /** The outcome byte of a command list, which precedes the replies. */
-const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4 } as const;
+const OUTCOME = { tooLarge: 0, done: 1, changed: 2, limitUnused: 4, needsSlicing: 5 } as const;
+
+/** The result of a program that has met a large element, and must be time-sliced. From cluster version 9 on. */
+export const NEEDS_SLICING = Uint8Array.of(OUTCOME.needsSlicing);
+
+/** Returns the size of the longest argument of a script or command list. */
+export function longestArgumentIn(program: Uint8Array): number {
+  const decoded = decodeProgram(program);
+  const words = 'commands' in decoded ? decoded.commands.flat() : decoded.args;
+  return words.reduce((longest: number, { length }) => Math.max(longest, length), 0);
+}
 
 /** Returns whether a script or a command list was stopped for its size, so that another way to run it may succeed. */
 export function isTooMuch(encodedReply: Uint8Array): boolean {
   // The result of a script that has published begins with the same byte (published.ts), but is longer.
-  return (
-    (encodedReply.length === 1 && encodedReply[0] === OUTCOME.tooLarge) || bytesEqual(encodedReply, TOO_MUCH_AT_ONCE)
-  );
+  if (encodedReply.length === 1)
+    return encodedReply[0] === OUTCOME.tooLarge || encodedReply[0] === OUTCOME.needsSlicing;
+  return bytesEqual(encodedReply, TOO_MUCH_AT_ONCE);
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Implements the `redis` table of scripts: command calls and reply helpers. */
 import { createHash } from 'node:crypto';
+import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import { mapPaced, type Paced } from '../../base/paced.js';
 import type { Arguments, Builtin } from '../../lua/arguments.js';
@@ -74,7 +75,8 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
       const word = wordOf(value);
       if (word === undefined) continue;
       words.push(word);
-      steps += word.length / BYTES_A_STEP;
+      // The command charges for the rest of a large element, which must fit the budget of one time slice.
+      steps += Math.min(word.length, LIMITS.maxTransactionBytes) / BYTES_A_STEP;
     }
     machine.step(steps);
     if (values.length === 0) return refusal('Please specify at least one argument for this redis lib call');

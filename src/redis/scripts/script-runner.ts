@@ -17,6 +17,7 @@ import { Interpreter } from '../../lua/interpreter.js';
 import { type Bounds, Stopped } from '../../lua/machine.js';
 import { CompileError } from '../../lua/syntax.js';
 import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/values.js';
+import { atomicLimitOf, writesLargeElements } from '../../store/atomic-limit.js';
 import { transactionRefusal, withoutLastDeletes } from '../../store/commands/transaction.js';
 import { nameOf } from '../../store/databases.js';
 import { TransactionOverlay, type ReadKey } from '../../store/overlay/transaction-overlay.js';
@@ -48,6 +49,7 @@ import {
   encodeLimitUnused,
   encodeReplies,
   isCommandList,
+  NEEDS_SLICING,
   type Program,
   splitDeliveryLimit,
   textOf,
@@ -80,6 +82,9 @@ const KEYS_A_TURN = 4_096;
 
 const TOO_MUCH: ScriptAnswer = { encodedReply: TOO_MUCH_AT_ONCE, isStopped: true };
 
+/** Signals that a program has met a large element. A script cannot catch this. */
+class NeedsSlicing extends Error {}
+
 export class ScriptRunner implements ScriptEngine {
   /** The subscribers to key changes on this node. */
   watch: KeyWatch | undefined;
@@ -102,7 +107,7 @@ export class ScriptRunner implements ScriptEngine {
   private readonly compiled = new CompiledScripts(this.interpreter);
   /** The largest number of items in a reply to a command of the running script. */
   private longestReply = 0;
-  /** The total size of the large strings that this runner's time-sliced script has read. */
+  /** The total size of the large strings and elements that this runner's time-sliced program has carried or read. */
   private largeBytes = 0;
   /** The remaining budget of the running request: steps for scripts, and bytes for command lists. */
   private left = { steps: 0, bytes: 0 };
@@ -132,6 +137,7 @@ export class ScriptRunner implements ScriptEngine {
     this.isHere = isHere;
     this.overlay.begin(read, nowMs, knowsCollections);
     this.overlay.allowsCompactTrees = this.features.compactTrees;
+    this.overlay.allowsLargeElements = this.features.largeElements;
   }
 
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
@@ -183,6 +189,7 @@ export class ScriptRunner implements ScriptEngine {
 
   private stoppedBy(error: unknown): ScriptAnswer {
     if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
+    if (error instanceof NeedsSlicing) return { encodedReply: NEEDS_SLICING, isStopped: true };
     const isOversized = error instanceof AnswerTooLong || error instanceof Stopped;
     if (error instanceof DeliveryTooLarge || (isOversized && this.quota.largest > 0)) return TOO_MUCH;
     if (error instanceof AnswerTooLong)
@@ -217,13 +224,18 @@ export class ScriptRunner implements ScriptEngine {
     const turns = (function* (): Generator<undefined, ScriptAnswer> {
       const answer = own.unlessWanting(own.endRequest(yield* own.inTurns(script, requests)));
       if (answer.isStopped) return answer;
-      effects = { requests: yield* overlay.changesTimeSliced(KEYS_A_TURN), unchanged: overlay.dependedOn };
+      const changes = yield* overlay.changesTimeSliced(KEYS_A_TURN);
+      effects = { requests: changes, unchanged: writesLargeElements(changes) ? overlay.seen : overlay.dependedOn };
       const isPlainList = isCommandList(script.program.subarray(1)) && own.quota.largest === 0;
       // The store would refuse the writes only after it has logged or planned them, which takes one long iteration.
-      if (isPlainList && transactionRefusal(withoutLastDeletes(effects.requests), () => undefined) !== undefined)
+      if (
+        isPlainList &&
+        transactionRefusal(withoutLastDeletes(effects.requests), () => undefined, own.features.largeElements) !==
+          undefined
+      )
         return { encodedReply: encodeReplies('tooLarge'), isStopped: true };
       if (fitsAnEntry(effects)) return answer;
-      return own.quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys');
+      return own.quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys or bytes');
     })();
     const hear = (key: Uint8Array | undefined): void =>
       void (long.isOvertaken ||= key === undefined || overlay.hasSeen(key));
@@ -245,16 +257,17 @@ export class ScriptRunner implements ScriptEngine {
     const published: PublishedMessage[] = [];
     let [steps, bytes] = [this.bounds.steps, this.bounds.bytes];
     let reply: string;
+    if (program.length > LIMITS.maxTransactionBytes) this.largeBytes = program.length;
     try {
       const decoded = decodeProgram(this.beginRequest(program.subarray(1)));
       if ('commands' in decoded) {
-        this.left = { steps: this.bounds.steps, bytes: LIMITS.maxValueBytes };
+        this.left = { steps: this.bounds.steps, bytes: LIMITS.maxValueBytes + DELIVERY_COPIES * this.largeBytes };
         return yield* runCommandsTimeSliced(this.listRun(readsOnly, keys, 1), decoded);
       }
       const source = textOf(decoded.text);
       try {
         const { run, host } = this.prepare(decoded, source, readsOnly, keys, published);
-        const turns = this.interpreter.runTimeSliced(run, this.bounds, STEPS_A_TURN);
+        const turns = this.interpreter.runTimeSliced(run, this.boundsWith(this.bounds.steps), STEPS_A_TURN);
         let turn = turns.next();
         for (; turn.done !== true; turn = turns.next()) {
           [steps, bytes] = [steps - turn.value.steps, bytes - turn.value.bytes];
@@ -371,9 +384,15 @@ export class ScriptRunner implements ScriptEngine {
       events,
       onWrite: this.claim.onListedWrite,
       onBytes,
+      onLargeElements: this.onLargeElements,
       onPause: weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined,
     });
-    return { executor, watch, runScript: (script, declared) => this.runListedScript(script, declared) };
+    return {
+      executor,
+      watch,
+      largeBytes: () => this.largeBytes,
+      runScript: (script, declared) => this.runListedScript(script, declared),
+    };
   }
 
   private runListedScript({ program: bytes, readsOnly }: Script, declared: readonly Uint8Array[]): Uint8Array {
@@ -399,9 +418,10 @@ export class ScriptRunner implements ScriptEngine {
       const { run, host } = this.prepare(program, source, readsOnly, keys, messages);
       try {
         return luaReply(
-          interpreter.run(run, { steps: this.left.steps, bytes: this.bounds.bytes }),
+          interpreter.run(run, this.boundsWith(this.left.steps)),
           program.protocol,
           host.protocol,
+          LIMITS.maxTransactionBytes + this.largeBytes,
         );
       } finally {
         this.left.steps = interpreter.machine.stepsLeft;
@@ -451,6 +471,7 @@ export class ScriptRunner implements ScriptEngine {
         if (bytesOfCommand > MOST_BYTES_AT_ONCE && scope !== undefined && !this.isLong) this.maybeGiveUp(name);
       },
       admitsLargeString: (bytes) => scope !== undefined && this.admitsLargeString(bytes),
+      onLargeElements: this.onLargeElements,
       onPause: undefined,
     });
     let [name, bytesOfCommand] = [EMPTY_BYTES, 0];
@@ -500,6 +521,20 @@ export class ScriptRunner implements ScriptEngine {
     return true;
   }
 
+  /** Works like `admitsLargeString`, for any program. One that reads too much is stopped without any effect. */
+  private readonly onLargeElements = (bytes: number): void => {
+    if (!this.isLong) throw new NeedsSlicing();
+    this.largeBytes += bytes;
+    if (this.largeBytes > LIMITS.maxProgramElementBytes) throw new DeliveryTooLarge();
+    this.left.bytes += DELIVERY_COPIES * bytes;
+    this.interpreter.machine.allow(DELIVERY_COPIES * bytes);
+  };
+
+  /** Returns the bounds of a script, which may copy its large arguments. */
+  private boundsWith(steps: number): Bounds {
+    return { steps, bytes: this.bounds.bytes + DELIVERY_COPIES * this.largeBytes };
+  }
+
   private restartTimeSliced(): never {
     this.longestReply = Math.max(this.longestReply, MANY_ITEMS);
     throw new Stopped('time');
@@ -532,7 +567,10 @@ function fitsAnEntry({ unchanged, requests }: ReturnType<LongScript['effects']>)
     (sum, each) => sum + requestBytes(each),
     unchanged.reduce((sum, { key }) => sum + key.length, 0),
   );
-  return Math.max(unchanged.length, requests.length) <= LIMITS.maxLongScriptKeys && bytes <= LIMITS.maxHashChangeBytes;
+  return (
+    Math.max(unchanged.length, requests.length) <= LIMITS.maxLongScriptKeys &&
+    bytes <= Math.max(LIMITS.maxHashChangeBytes, atomicLimitOf(requests))
+  );
 }
 
 function stopped(why: string): ScriptAnswer {

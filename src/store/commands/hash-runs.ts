@@ -93,8 +93,8 @@ function writeOnce(keys: StoreKeys, run: Run): readonly KeyReply[] {
 export function costOfRuns(
   store: SegmentStore,
   requests: readonly KeyRequest[],
-): HashCost & { readonly growth: number } {
-  if (!requests.some(({ type }) => type === 'change-hash')) return { ...NO_COST, growth: 0 };
+): HashCost & { readonly growth: number; readonly overflowBytes: number } {
+  if (!requests.some(({ type }) => type === 'change-hash')) return { ...NO_COST, growth: 0, overflowBytes: 0 };
   const parts = [...runsOf(requests)];
   return store.hashes.asOneRequest(parts.filter(isRun).length, () => costOfParts(store, parts));
 }
@@ -102,7 +102,7 @@ export function costOfRuns(
 function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]): ReturnType<typeof costOfRuns> {
   // Null marks a key that has been deleted or overwritten.
   const drafts = new Map<string, HashDraft | null>();
-  let [bytes, records, growth] = [0, 0, 0];
+  let [bytes, records, growth, overflowBytes] = [0, 0, 0, 0];
   for (const part of parts) {
     if (!isRun(part)) {
       if (part.type === 'change-hash' && part.change.type === 'rename') {
@@ -132,10 +132,11 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
     // And the first record.
     bytes += draft.touchedBytes + (written + 2) * empty;
     if (draft.hasUntouchedRoot) bytes += inlineBytesFor(store.partition.table.layout);
-    records += written + 1;
+    overflowBytes += draft.touchedOverflowBytes + draft.touchedOverflowRecords * empty;
+    records += written + 1 + draft.touchedOverflowRecords;
     growth += Math.max(0, draft.valueBytes - before) + (before === 0 && draft.fieldCount > 0 ? empty : 0);
   }
-  return { bytes, records, grows: growth > 0, growth };
+  return { bytes: bytes + overflowBytes, records, grows: growth > 0, growth, overflowBytes };
 }
 
 /** Returns the key that a collection's buckets carry. */

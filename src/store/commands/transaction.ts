@@ -7,6 +7,7 @@ import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
 import {
   checkKey,
   checkWhole,
@@ -17,6 +18,7 @@ import {
   requestBytes,
   type SeenKey,
 } from '../requests.js';
+import { isLongScript } from '../scripts.js';
 import { RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { StoreKeys, RequestOf, WriteCommand } from './command.js';
 import { executeAll, costOfRuns } from './hash-runs.js';
@@ -44,7 +46,10 @@ export const transaction = {
     for (const part of requests) keyCommandOf(part).check(part);
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes) return;
-    const told = `the transaction has ${bytes} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
+    // The sender of a program has looked at its arguments (redis/exec/program-retries.ts).
+    const most = isLongScript(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
+    if (bytes <= most) return;
+    const told = `the transaction has ${bytes} bytes, at most ${most} are allowed`;
     throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);
   },
   isOfVersion2: () => true,
@@ -55,12 +60,12 @@ export const transaction = {
       keys.find(key) === undefined ? undefined : keys.segments.entry.valueBytes;
     for (const { key } of unchanged) keys.dropExpired(key);
     for (const request of requests) keys.dropOver(request);
-    const refusal = transactionRefusal(requests, bytesOf);
+    const refusal = transactionRefusal(requests, bytesOf, keys.segments.cap.hasLargeElements);
     if (refusal !== undefined) return refusal;
     const answered = requests.reduce((sum, request) => sum + fieldsAnswered(keys, request), 0);
     if (answered > LIMITS.maxTransactionBytes) return tooMuch(`return ${answered} bytes`);
-    const { bytes, growth } = costOfRuns(keys.segments, requests);
-    if (bytes > LIMITS.maxHashChangeBytes) {
+    const { bytes, growth, overflowBytes } = costOfRuns(keys.segments, requests);
+    if (bytes - overflowBytes > LIMITS.maxHashChangeBytes || bytes > LIMITS.maxLargeChangeBytes) {
       const told = `the transaction may write ${bytes} bytes of hash buckets, at most ${LIMITS.maxHashChangeBytes} are allowed`;
       return rejected('VALUE_TOO_LARGE', `${told}; nothing was changed`);
     }
@@ -166,19 +171,22 @@ export function* valueSteps(
 export function transactionRefusal(
   requests: readonly KeyRequest[],
   bytesOf: (key: Uint8Array) => number | undefined,
+  hasLargeElements = false,
 ): Rejection | undefined {
-  let [written, answered] = [0, 0];
+  let [written, strings, answered] = [0, 0, 0];
   for (const step of valueSteps(requests, bytesOf)) {
     written += step.written ?? 0;
+    if (step.request.type !== 'change-hash') strings += step.written ?? 0;
     answered += step.answered;
   }
   const most = LIMITS.maxTransactionBytes;
-  if (written <= most && answered <= most) return undefined;
-  return tooMuch(written > most ? `write ${written} bytes` : `return ${answered} bytes`);
+  const mostWritten = written > most && hasLargeElements ? atomicLimitOf(requests) : most;
+  if (written > mostWritten) return tooMuch(`write ${written} bytes`, mostWritten);
+  if (strings > most) return tooMuch(`write ${strings} bytes of strings`);
+  return answered > most ? tooMuch(`return ${answered} bytes`) : undefined;
 }
 
-function tooMuch(what: string): Rejection {
-  const most = LIMITS.maxTransactionBytes;
+function tooMuch(what: string, most: number = LIMITS.maxTransactionBytes): Rejection {
   return rejected('VALUE_TOO_LARGE', `the transaction may ${what}, at most ${most} are allowed; nothing was changed`);
 }
 

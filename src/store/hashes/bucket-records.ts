@@ -5,21 +5,25 @@
  * - A bucket is one record. A bucket that exceeds the preferred record size is split into pieces, and its own record
  *   holds only their count. The head therefore stays small, whatever lies below it. Before cluster version 5 the head
  *   listed such buckets; they are read in that form until they change.
+ * - A large field has overflow records, to which a stub in its bucket leads (overflow.ts).
  * - A renamed collection keeps its home, so that no bucket is rewritten. An extra record, the *signpost*, then leads
  *   from the buckets to the key.
  */
 import { assert } from '../../base/assert.js';
+import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { isHead, RECORD_BUCKET, RECORD_HEAD, type RecordView } from '../segments/record.js';
 import { bucketAt, bucketCount, type BucketTables, hasBucket, ROOT_BUCKET } from './bucket-tables.js';
+import { FieldCursor } from './fields.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
+import { numbersOf, OVERFLOW_NUMBERS, type Stub, stubAt, stubsIn } from './overflow.js';
 
 export const MAX_PIECES = 126;
 /**
  * The step between the record numbers of the pieces that a head lists. All other numbers that might collide with these
- * have one of the two highest bits set.
+ * have one of the three highest bits set.
  */
 export const LISTED_STEP = 2 ** 16;
 /** The number of the record whose value is the collection's current key. */
@@ -42,6 +46,15 @@ export function encodePieceCount(pieces: number): Uint8Array {
 /** Returns the piece count in a bucket's own record, or 0 if that record holds the fields itself. */
 export function pieceCountIn({ bytes, keyEnd, valueEnd }: RecordView): number {
   return valueEnd - keyEnd === 3 && bytes[keyEnd] === 0x80 && bytes[keyEnd + 1] === 0 ? (bytes[keyEnd + 2] ?? 0) : 0;
+}
+
+/** Returns whether an intact record is a bucket with stubs, or a piece of a bucket, which cannot be parsed alone. */
+export function mayHoldStubs(view: RecordView): boolean {
+  const number = view.number | 0;
+  if (number === SIGNPOST || (number >= 0 && number < 2 * OVERFLOW_NUMBERS && number >= LISTED_STEP)) return false;
+  if (((number >>> (number < 0 ? 24 : 23)) & 0x7f) > 0) return true;
+  for (const cursor = new FieldCursor(view.value()); cursor.next();) if (cursor.isStub) return true;
+  return false;
 }
 
 /** @param location The record that holds the bytes, or undefined for the head. */
@@ -91,7 +104,9 @@ export class NumberedRecords {
   }
 }
 
-type BucketsOfHead = BucketTables & Pick<HashHead, 'home' | 'run' | 'pieces' | 'root'>;
+type BucketsOfHead = BucketTables & Pick<HashHead, 'home' | 'run' | 'pieces' | 'root' | 'overflowBytes'>;
+
+const NO_STUBS: readonly Stub[] = [];
 
 export class BucketRecords extends NumberedRecords {
   private readonly listed: ReadonlyMap<number, number>;
@@ -108,9 +123,45 @@ export class BucketRecords extends NumberedRecords {
     return hasBucket(this.head, bucket) && (bucket !== ROOT_BUCKET || this.head.root === undefined);
   }
 
-  /** Works like `ofBucket`, for an index below `count`. */
+  get hasOverflow(): boolean {
+    return this.head.overflowBytes > 0;
+  }
+
+  /** Works like `ofBucket`, for an index below `count`, and adds the overflow records of the bucket's fields. */
   ofIndex(index: number): readonly number[] {
-    return this.ofBucket(bucketAt(this.head, index));
+    const bucket = bucketAt(this.head, index);
+    const numbers = this.ofBucket(bucket);
+    return this.hasOverflow ? numbers.concat(...this.stubsOf(bucket).map(numbersOf)) : numbers;
+  }
+
+  /** Returns the stubs in a bucket, which are unknown unless it is local and intact. */
+  stubsOf(bucket: number): readonly Stub[] {
+    return this.hasOverflow ? stubsIn(this.read(bucket, true) ?? EMPTY_BYTES) : NO_STUBS;
+  }
+
+  /** Returns a bucket's fields and stubs, which are borrowed, or undefined if they are not available. */
+  read(bucket: number, verifies: boolean): Uint8Array | undefined {
+    const { partition, head } = this;
+    const { found } = partition;
+    if (bucket === ROOT_BUCKET && head.root !== undefined) return head.root;
+    const own = this.find(numberOf(bucket));
+    if (own === 0 || (verifies && !partition.isSound(own))) return undefined;
+    const isListed = this.listed.has(bucket);
+    if (pieceCountIn(found) === 0 && !isListed) return found.value();
+    const pieces = this.valuesOf(this.ofBucket(bucket).slice(isListed ? 0 : 1), verifies);
+    return pieces && concatBytes(pieces);
+  }
+
+  /** Returns the borrowed values of records, or undefined unless they are all available. */
+  valuesOf(numbers: readonly number[], verifies: boolean): readonly Uint8Array[] | undefined {
+    const { partition } = this;
+    const values: Uint8Array[] = [];
+    for (const number of numbers) {
+      const location = this.find(number);
+      if (location === 0 || (verifies && !partition.isSound(location))) return undefined;
+      values.push(partition.found.value());
+    }
+    return values;
   }
 
   /**
@@ -145,12 +196,31 @@ export class BucketRecords extends NumberedRecords {
   }
 
   override eachWithContent(visit: VisitContent): void {
+    if (this.hasOverflow) return this.eachResolved(visit);
     const { head } = this;
     const visitFields = (location: Location, _: number, hasFields: boolean): void => {
       if (hasFields) this.visitFound(location, visit);
     };
     for (let index = 0; index < this.count; index++) this.eachOf(bucketAt(head, index), visitFields);
     if (head.root !== undefined) visit(head.root, undefined);
+  }
+
+  /** Works like `eachWithContent`, with the overflow records in place of each stub. */
+  private eachResolved(visit: VisitContent): void {
+    for (let index = 0; index < this.count; index++) {
+      const bucket = bucketAt(this.head, index);
+      const fields = this.read(bucket, false);
+      assert(fields !== undefined, 'every bucket of a collection is in the index');
+      const location = this.has(bucket) ? this.find(numberOf(bucket)) : undefined;
+      let from = 0;
+      for (const cursor = new FieldCursor(fields); cursor.next();) {
+        if (!cursor.isStub) continue;
+        visit(fields.subarray(from, cursor.start), location);
+        for (const number of numbersOf(stubAt(cursor))) this.visitFound(this.find(number), visit);
+        from = cursor.end;
+      }
+      visit(fields.subarray(from), location);
+    }
   }
 
   override all(): readonly number[] {

@@ -28,6 +28,10 @@ export interface HashCounts extends BucketTables {
   readonly weight: number;
   /** The total `pageWeightOf` the page table. */
   readonly pageWeight: number;
+  /** The part of `valueBytes` that is in overflow records (overflow.ts). */
+  readonly overflowBytes: number;
+  /** The position from which the next overflow records are numbered. */
+  readonly nextOverflow: number;
 }
 
 export interface BucketRules {
@@ -39,6 +43,10 @@ export interface BucketRules {
   readonly growingFrom: number;
   /** Whether the collection is paged once it is large. */
   readonly hasPages: boolean;
+  /** The size above which a field gets overflow records, or Infinity before cluster version 9. */
+  readonly overflowAboveBytes: number;
+  /** The bytes of a field in one overflow record. */
+  readonly overflowPieceBytes: number;
   /** The bytes that a change may rewrite only to make large buckets small. */
   readonly conversionBytes: number;
   /** Whether buckets may be split by a change that adds nothing, which takes a little memory. */

@@ -53,9 +53,9 @@ export class FieldCursor {
     return true;
   }
 
-  /** Advances to the field with that name. Returns false if there is none. */
+  /** Advances to the field with that name, ignoring stubs. Returns false if there is none. */
   find(name: Uint8Array): boolean {
-    while (this.next()) if (this.hasName(name)) return true;
+    while (this.next()) if (this.hasName(name) && !this.isStub) return true;
     return false;
   }
 
@@ -71,6 +71,11 @@ export class FieldCursor {
 
   get sizeBytes(): number {
     return this.end - this.start;
+  }
+
+  /** Whether the current field stands for one in overflow records (overflow.ts). */
+  get isStub(): boolean {
+    return this.bytes[this.start + 1] === 0 && (this.bytes[this.start] ?? 0) >= 0x80;
   }
 
   private hasName(name: Uint8Array): boolean {

@@ -9,7 +9,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { ByteSlab, EMPTY_BYTES } from '../../base/bytes.js';
+import { ByteSlab, concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { type Collection, collectionNumber, collectionOf } from '../collection.js';
 import { copyBytes, varintBytes, writeVarint } from '../segments/record.js';
@@ -26,6 +26,7 @@ import {
 import { scanPositionOf, SCAN_END, type Stretch, stretchAt } from './buckets.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
 import { type BucketSource, BucketMissing } from './hash-draft.js';
+import { stubAt, stubsIn, tagAt } from './overflow.js';
 
 export interface HashPage {
   readonly next: number;
@@ -38,18 +39,49 @@ const ROOT_CODE = ROOT_FIELD.charCodeAt(0);
 /** The allocator for replies, which are short-lived. */
 const SLAB = new ByteSlab();
 
-export function encodeValues(values: readonly (Uint8Array | undefined)[]): Uint8Array {
+/** A value, or the parts of one that has overflow records. */
+export type StoredValue = Uint8Array | readonly Uint8Array[];
+
+export function lengthOf(value: StoredValue): number {
+  return value instanceof Uint8Array ? value.length : value.reduce((sum, { length }) => sum + length, 0);
+}
+
+export function encodeValues(values: readonly (StoredValue | undefined)[]): Uint8Array {
   let bytes = 0;
-  for (const value of values) bytes += value === undefined ? 1 : varintBytes(value.length + 1) + value.length;
+  for (const value of values) bytes += value === undefined ? 1 : varintBytes(lengthOf(value) + 1) + lengthOf(value);
   const answer = SLAB.take(bytes);
   let at = 0;
   for (const value of values) {
-    at = writeVarint(answer, at, value === undefined ? 0 : value.length + 1);
-    if (value === undefined) continue;
-    copyBytes(value, answer, at);
-    at += value.length;
+    at = writeVarint(answer, at, value === undefined ? 0 : lengthOf(value) + 1);
+    if (value instanceof Uint8Array) at = writePart(answer, at, value);
+    else if (value !== undefined) for (const part of value) at = writePart(answer, at, part);
   }
   return answer;
+}
+
+function writePart(answer: Uint8Array, at: number, part: Uint8Array): number {
+  copyBytes(part, answer, at);
+  return at + part.length;
+}
+
+/** Returns the names to which a query is restricted within its buckets, if it is. */
+export function namesIn(question: FieldQuery): readonly Uint8Array[] | undefined {
+  return question.type === 'fields' ? question.names : undefined;
+}
+
+/**
+ * Encodes the fields of the bucket at a scan position. Of those with overflow records it includes only one.
+ * @throws BucketMissing
+ */
+export function encodeSome(hash: BucketSource, at: number): Uint8Array {
+  const fields = hash.read(stretchAt(at, hash.buckets).bucket) ?? EMPTY_BYTES;
+  const stubs = stubsIn(fields);
+  const stub = stubs[at % stubs.length];
+  const parts = stub === undefined ? [] : hash.piecesOf(stub)?.slice();
+  if (parts === undefined) throw new BucketMissing();
+  for (const cursor = new FieldCursor(fields); cursor.next();)
+    if (!cursor.isStub) parts.push(fields.subarray(cursor.start, cursor.end));
+  return concatBytes(parts);
 }
 
 /** Returns the buckets that a reply needs. For a page it is only the first, because the page may end there. */
@@ -113,33 +145,60 @@ function stretchesAt({ buckets, pageBuckets }: BucketSource, position: number): 
  * @throws BucketMissing
  */
 export function encodePage(hash: BucketSource, from: number, limit: number, isSortedSet: boolean): Uint8Array {
-  const writer = new ByteWriter(1024);
-  let position = from;
-  let count = 0;
-  while (position < SCAN_END && count < limit && writer.length < LIMITS.maxScanPageBytes) {
-    const stretches = stretchesAt(hash, position);
-    const contents = stretches.map(({ bucket }) => hash.readIntact(bucket));
-    if (contents.includes(undefined)) {
-      if (position === from) throw new BucketMissing();
-      break;
-    }
-    const next = Math.min(...stretches.map(({ end }) => end));
-    for (const [i, { bucket, start, end }] of stretches.entries()) {
-      const fields = contents[i] ?? EMPTY_BYTES;
-      // The rest of a bucket belongs to other steps, or was returned when there were more buckets.
-      const isPartial = start < position || end > next;
-      for (const cursor = new FieldCursor(fields); cursor.next();) {
-        if (isPartial && !(isSortedSet && bucketCount(hash) === 1 && cursor.name[0] === ROOT_CODE)) {
-          const at = scanPositionOf(bucket < ROOT_BUCKET ? hash.tagOf(cursor.name) : (pageTagOf(cursor.name) ?? 0));
-          if (at < position || at >= next) continue;
-        }
-        writer.raw(fields.subarray(cursor.start, cursor.end));
-        count++;
-      }
-    }
-    position = next;
+  const parts: Uint8Array[] = [];
+  let [position, count, bytes] = [from, 0, 0];
+  while (position < SCAN_END && count < limit && bytes < LIMITS.maxScanPageBytes) {
+    const step = scanStep(hash, position, isSortedSet);
+    if (step === undefined && position === from) throw new BucketMissing();
+    if (step === undefined) break;
+    for (const part of step.parts) parts.push(part);
+    bytes += lengthOf(step.parts);
+    count += step.count;
+    position = step.next;
   }
-  return pageOf(position >= SCAN_END ? 0 : position, writer.written());
+  return concatBytes([pageOf(position >= SCAN_END ? 0 : position, EMPTY_BYTES), ...parts]);
+}
+
+/**
+ * Returns the encoded fields from a position to the end of a bucket, or to the first large element, so that a page
+ * stays bounded. Returns undefined if they are not available.
+ */
+function scanStep(
+  hash: BucketSource,
+  position: number,
+  isSortedSet: boolean,
+): { readonly parts: readonly Uint8Array[]; readonly count: number; readonly next: number } | undefined {
+  const stretches = stretchesAt(hash, position);
+  const contents = stretches.map(({ bucket }) => hash.readIntact(bucket));
+  if (contents.includes(undefined)) return undefined;
+  const positionOf = (bucket: number, cursor: FieldCursor): number => {
+    if (bucket === ROOT_BUCKET || (isSortedSet && bucketCount(hash) === 1 && cursor.name[0] === ROOT_CODE))
+      return SCAN_END - 1;
+    return scanPositionOf(bucket < ROOT_BUCKET ? tagAt(cursor, hash) : (pageTagOf(cursor.name) ?? 0));
+  };
+  let next = Math.min(...stretches.map(({ end }) => end));
+  for (const [i, { bucket }] of hash.overflowBytes === 0 ? [] : stretches.entries()) {
+    for (const cursor = new FieldCursor(contents[i] ?? EMPTY_BYTES); cursor.next();) {
+      const isLarge = cursor.isStub && stubAt(cursor).sizeBytes > LIMITS.largeElementBytes;
+      if (isLarge && positionOf(bucket, cursor) >= position) next = Math.min(next, positionOf(bucket, cursor) + 1);
+    }
+  }
+  const parts: Uint8Array[] = [];
+  let count = 0;
+  for (const [i, { bucket, start, end }] of stretches.entries()) {
+    const fields = contents[i] ?? EMPTY_BYTES;
+    // The rest of a bucket belongs to other steps, or was returned when there were more buckets.
+    const isPartial = start < position || end > next;
+    for (const cursor = new FieldCursor(fields); cursor.next();) {
+      const at = isPartial ? positionOf(bucket, cursor) : position;
+      if (at < position || at >= next) continue;
+      const pieces = cursor.isStub ? hash.piecesOf(stubAt(cursor)) : [fields.subarray(cursor.start, cursor.end)];
+      if (pieces === undefined) return undefined;
+      for (const piece of pieces) parts.push(piece);
+      count++;
+    }
+  }
+  return { parts, count, next };
 }
 
 export function pageOf(next: number, fields: Uint8Array): Uint8Array {

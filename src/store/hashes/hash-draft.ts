@@ -6,7 +6,7 @@
  * Invariant: a field is in exactly one bucket, which is one of its `bucketsWith`. A change needs only those buckets. It
  * reads any other only if that is available, and otherwise leaves the split or merge to a later change.
  */
-import { ByteSlab, concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
+import { ByteSlab, concatBytes, copyBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import {
   type BucketRules,
   fitsOneRecord,
@@ -24,16 +24,29 @@ import {
   hashedBucketOf,
   MAX_BUCKETS,
   MAX_PAGE_BUCKETS,
-  type NameHash,
   pagedBucketOf,
   pageTagOf,
   ROOT_BUCKET,
 } from './bucket-tables.js';
 import { bucketOf, parentOf } from './buckets.js';
 import { type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
+import {
+  cutField,
+  encodeStub,
+  findOverflow,
+  type OverflowField,
+  OVERFLOW_NUMBERS,
+  overflowNumber,
+  type OverflowSource,
+  type Stub,
+  stubFor,
+  tagAt,
+} from './overflow.js';
 
 /** The stored state of a collection. */
-export interface BucketSource extends HashCounts, NameHash {
+export interface BucketSource extends HashCounts, OverflowSource {
+  /** Returns false if no record of the collection has this number. */
+  mayHaveRecord(number: number): boolean;
   /** Returns a bucket's fields, which are borrowed, or undefined if they are not local. */
   read(bucket: number): Uint8Array | undefined;
   /** Works like `read` for a bucket that has not been verified, and also returns undefined if it is damaged. */
@@ -45,7 +58,7 @@ export class BucketMissing extends Error {}
 
 const SLAB = new ByteSlab();
 
-export class HashDraft implements HashCounts {
+export class HashDraft implements HashCounts, OverflowSource {
   buckets: number;
   pageBuckets: number;
   isMixed: boolean;
@@ -53,6 +66,15 @@ export class HashDraft implements HashCounts {
   valueBytes: number;
   weight: number;
   pageWeight: number;
+  overflowBytes: number;
+  nextOverflow: number;
+  /** The values of the overflow records to write, by the `first` of their stub. Callers only read it. */
+  addedOverflow: Map<number, readonly Uint8Array[]> | undefined;
+  /** The stubs whose stored records are to be removed. Callers only read it. */
+  removedOverflow: Stub[] | undefined;
+  /** The bytes and the number of the overflow records that have been added since `begin`. */
+  touchedOverflowBytes = 0;
+  touchedOverflowRecords = 0;
   /** The current contents of the changed buckets, none of which is a view into the store. Callers only read it. */
   readonly changed = new Map<number, Uint8Array>();
   private readonly source: BucketSource;
@@ -75,6 +97,8 @@ export class HashDraft implements HashCounts {
     this.valueBytes = source.valueBytes;
     this.weight = source.weight;
     this.pageWeight = source.pageWeight;
+    this.overflowBytes = source.overflowBytes;
+    this.nextOverflow = source.nextOverflow;
     this.stepsLeft = steps;
   }
 
@@ -90,6 +114,8 @@ export class HashDraft implements HashCounts {
     this.stepsLeft = steps;
     this.convertedBytes = 0;
     this.touched = new Set();
+    this.touchedOverflowBytes = 0;
+    this.touchedOverflowRecords = 0;
   }
 
   get touchedBuckets(): number {
@@ -110,13 +136,32 @@ export class HashDraft implements HashCounts {
   /** Returns a field's value, which is borrowed, or undefined if there is no such field. */
   get(name: Uint8Array): Uint8Array | undefined {
     const paged = pagedBucketOf(this, name);
-    const value = paged === undefined ? undefined : valueIn(this.fieldsOf(paged), name);
+    const value = paged === undefined ? undefined : this.valueAt(paged, name);
     if (value !== undefined || (paged !== undefined && !this.isMixed)) return value;
-    return valueIn(this.fieldsOf(hashedBucketOf(this, this.source, name)), name);
+    return this.valueAt(hashedBucketOf(this, this.source, name), name);
+  }
+
+  private valueAt(bucket: number, name: Uint8Array): Uint8Array | undefined {
+    const fields = this.fieldsOf(bucket);
+    const value = valueIn(fields, name);
+    if (value !== undefined || this.overflowBytes === 0) return value;
+    const found = this.findStub(new FieldCursor(fields), name);
+    return found === null ? undefined : concatBytes(found.value);
+  }
+
+  tagOf(name: Uint8Array): number {
+    return this.source.tagOf(name);
+  }
+
+  piecesOf(stub: Stub): readonly Uint8Array[] | undefined {
+    return this.addedOverflow?.get(stub.first) ?? this.source.piecesOf(stub);
   }
 
   /** Sets a field. Returns false if the collection already had it. */
   set(field: Field): boolean {
+    // Paging moves fields, and must begin while none of them is a stub.
+    if (this.rules.hasPages && this.pageBuckets === 0 && fieldBytes(field) > this.rules.overflowAboveBytes)
+      this.beginPaging();
     const isNew = !this.replace(field.name, field);
     if (this.rules.hasPages && this.pageBuckets === 0 && needsPaging(this, this.rules) && this.mayAddBuckets)
       this.beginPaging();
@@ -146,13 +191,50 @@ export class HashDraft implements HashCounts {
 
   private replaceIn(bucket: number, name: Uint8Array, field: Field | undefined): boolean {
     const fields = this.fieldsOf(bucket);
-    const cursor = new FieldCursor(fields);
-    const exists = cursor.find(name);
+    let cursor = new FieldCursor(fields);
+    let exists = cursor.find(name);
     if (exists) this.count(bucket, -1, cursor.sizeBytes);
-    else if (field === undefined) return false;
-    if (field !== undefined) this.count(bucket, 1, fieldBytes(field));
-    this.put(bucket, replaced(fields, exists ? cursor.start : cursor.end, cursor.end, field));
+    else if (this.overflowBytes > 0) exists = this.removeOverflow(bucket, (cursor = new FieldCursor(fields)), name);
+    if (!exists && field === undefined) return false;
+    const sizeBytes = field === undefined ? 0 : fieldBytes(field);
+    if (field !== undefined) this.count(bucket, 1, sizeBytes);
+    const start = exists ? cursor.start : cursor.end;
+    if (field !== undefined && sizeBytes > this.rules.overflowAboveBytes)
+      this.put(bucket, concatBytes([fields.subarray(0, start), this.addOverflow(field), fields.subarray(cursor.end)]));
+    else this.put(bucket, replaced(fields, start, cursor.end, field));
     return exists;
+  }
+
+  private findStub(cursor: FieldCursor, name: Uint8Array): OverflowField | null {
+    const found = findOverflow(cursor, name, this);
+    if (found === undefined) throw new BucketMissing();
+    return found;
+  }
+
+  /** Returns false if the field has no stub. Otherwise the cursor is left at the stub, which the caller removes. */
+  private removeOverflow(bucket: number, cursor: FieldCursor, name: Uint8Array): boolean {
+    const stub = this.findStub(cursor, name)?.stub;
+    if (stub === undefined) return false;
+    this.count(bucket, -1, stub.sizeBytes);
+    this.overflowBytes -= stub.sizeBytes;
+    if (this.addedOverflow?.delete(stub.first) !== true) (this.removedOverflow ??= []).push(stub);
+    return true;
+  }
+
+  /** Returns the encoded stub. */
+  private addOverflow(field: Field): Uint8Array {
+    const pieces = cutField(field, this.rules.overflowPieceBytes);
+    let first = this.nextOverflow;
+    // Once the numbers have wrapped around, those of long-lived fields are skipped.
+    for (let at = first; at < first + pieces.length; at++)
+      if (this.source.mayHaveRecord(overflowNumber(at))) first = at + 1;
+    const stub = stubFor(field, this.tagOf(field.name), first % OVERFLOW_NUMBERS, pieces.length);
+    (this.addedOverflow ??= new Map()).set(stub.first, pieces);
+    this.nextOverflow = (first + pieces.length) % OVERFLOW_NUMBERS;
+    this.overflowBytes += stub.sizeBytes;
+    this.touchedOverflowBytes += stub.sizeBytes;
+    this.touchedOverflowRecords += pieces.length;
+    return encodeStub(stub);
   }
 
   private put(bucket: number, fields: Uint8Array): void {
@@ -193,6 +275,8 @@ export class HashDraft implements HashCounts {
     this.put(ROOT_BUCKET, EMPTY_BYTES);
     this.put(FIRST_PAGE_BUCKET, EMPTY_BYTES);
     if (this.buckets > 1) return;
+    // The only bucket may have no record of its own yet.
+    if (!this.changed.has(0)) this.put(0, copyBytes(this.fieldsOf(0)));
     for (const field of fieldsIn(this.fieldsOf(0)))
       if (pagedBucketOf(this, field.name) !== undefined) this.replace(field.name, field);
     this.isMixed = false;
@@ -228,7 +312,7 @@ export class HashDraft implements HashCounts {
     const { buckets, weight, rules } = this;
     if (weight > (buckets + 1) * rules.largeBytes) return true;
     // The next bucket to split has up to twice the average size.
-    this.convertedBytes += (2 * this.valueBytes) / bucketCount(this);
+    this.convertedBytes += (2 * (this.valueBytes - this.overflowBytes)) / bucketCount(this);
     return this.convertedBytes <= rules.conversionBytes;
   }
 
@@ -256,7 +340,7 @@ export class HashDraft implements HashCounts {
     let [stayBytes, goBytes] = [0, 0];
     while (cursor.next()) {
       const field = fields.subarray(cursor.start, cursor.end);
-      const tag = first === 0 ? this.source.tagOf(cursor.name) : (pageTagOf(cursor.name) ?? 0);
+      const tag = first === 0 ? tagAt(cursor, this) : (pageTagOf(cursor.name) ?? 0);
       if (bucketOf(tag, count + 1) === count) {
         goes.set(field, goBytes);
         goBytes += field.length;

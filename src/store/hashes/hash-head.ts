@@ -3,8 +3,9 @@
  * large value (fragments.ts), with the number of all buckets in place of the number of fragments, and continues with
  * varints:
  *
- *   head   := fields weight stored bytes (bucket records)* [paging] [0 0 home]
+ *   head   := fields weight stored bytes (bucket records)* [overflow] [paging] [0 0 home]
  *   paging := page buckets 0 (2 * page weight + is mixed) (0 | length + 1 root bucket)      from cluster version 8 on
+ *   overflow := 0 1 overflow bytes next position                                         from cluster version 9 on
  *
  * bucket-records.ts describes how the bucket records are found.
  */
@@ -39,6 +40,7 @@ export function encodeHashHead(head: HashHead): Uint8Array {
   writer.raw(encodeHeadValue({ version: run, count: bucketCount(head), valueBytes }));
   writer.varint(fieldCount).varint(weight).varint(storedBytes);
   for (const [bucket, records] of pieces) writer.varint(bucket).varint(records);
+  if (head.overflowBytes > 0) writer.varint(0).varint(1).varint(head.overflowBytes).varint(head.nextOverflow);
   if (pageBuckets > 0) {
     writer.varint(pageBuckets).varint(0);
     writer.varint(2 * head.pageWeight + (head.isMixed ? 1 : 0));
@@ -61,10 +63,13 @@ export function decodeHashHead(view: RecordView): HashHead {
   let root: Uint8Array | undefined;
   let pageBuckets = 0;
   let paging = 0;
+  let overflowBytes = 0;
+  let nextOverflow = 0;
   while (reader.remaining > 0) {
     const first = reader.varint();
     const records = reader.varint();
-    if (records > 0) (pieces ??= new Map()).set(first, records);
+    if (records > 1) (pieces ??= new Map()).set(first, records);
+    else if (records === 1) [overflowBytes, nextOverflow] = [reader.varint(), reader.varint()];
     else if (first === 0) home = new Uint8Array(reader.raw(reader.remaining));
     else {
       pageBuckets = first;
@@ -82,6 +87,8 @@ export function decodeHashHead(view: RecordView): HashHead {
     valueBytes,
     weight,
     pageWeight: Math.floor(paging / 2),
+    overflowBytes,
+    nextOverflow,
     storedBytes,
     pieces: pieces ?? NO_PIECES,
     home,

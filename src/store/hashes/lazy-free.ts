@@ -14,7 +14,7 @@ import type { PartitionStore } from '../segments/partition-store.js';
 import type { Placement } from '../segments/placement.js';
 import { RECORD_BUCKET, RECORD_LAZY_FREE, recordBytes, RecordRefs, RecordView } from '../segments/record.js';
 import { HEADS } from '../segments/segment.js';
-import { BucketRecords, pieceCountIn, SIGNPOST } from './bucket-records.js';
+import { BucketRecords, mayHoldStubs, pieceCountIn, SIGNPOST } from './bucket-records.js';
 import { decodeHashHead } from './hash-head.js';
 
 /** The expiry time of a record that must not be found and only awaits removal. */
@@ -127,7 +127,8 @@ export class LazyFree {
     const { view } = this;
     if (clearing.records === undefined) {
       if (this.findRecord(clearing) === 0) return;
-      clearing.records = new BucketRecords(this.store, view.key().slice(), decodeHashHead(view));
+      const head = decodeHashHead(view);
+      clearing.records = new BucketRecords(this.store, view.key().slice(), { ...head, root: head.root?.slice() });
     }
     const { records } = clearing;
     for (; clearing.bucket < records.count; clearing.bucket++) {
@@ -183,7 +184,7 @@ export class LazyFree {
 
   /**
    * Clears all of the collection's buckets in a fetched segment, because buckets are scattered and the segment may be
-   * dropped again immediately. Records that list pieces are left until their turn.
+   * dropped again immediately. Records that may lead to others are left until their turn.
    */
   private clearFetched(clearing: Clearing): void {
     const { store, view } = this;
@@ -194,6 +195,7 @@ export class LazyFree {
       view.read(segment.bytes, offset);
       const isOfRun = view.kind === RECORD_BUCKET && view.version === clearing.run;
       if (!isOfRun || !segment.isLive(offset) || pieceCountIn(view) > 0) continue;
+      if (clearing.records?.hasOverflow !== false && mayHoldStubs(view)) continue;
       this.refs.add(store.tagOf(view), locationAt(segment.number, offset), view.sizeBytes);
     }
     this.removeListed();

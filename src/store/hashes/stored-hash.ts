@@ -1,17 +1,24 @@
 /** This module reads a stored collection in place. */
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
+import type { KeyHash } from '../index/key-hash.js';
 import type { FieldReader } from '../requests.js';
+import type { Location } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { RECORD_HASH_HEAD, type RecordView } from '../segments/record.js';
-import { BucketRecords, numberOf, pieceCountIn } from './bucket-records.js';
+import { BucketRecords } from './bucket-records.js';
 import { largeBytesFor, weightOf } from './bucket-sizes.js';
-import { bucketAt, bucketCount, hashedBucketOf, pagedBucketOf, ROOT_BUCKET } from './bucket-tables.js';
+import { bucketAt, bucketCount, bucketsWith, hashedBucketOf, pagedBucketOf, ROOT_BUCKET } from './bucket-tables.js';
 import { FieldCursor, valueIn } from './fields.js';
+import type { StoredValue } from './hash-answers.js';
 import type { BucketSource } from './hash-draft.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
+import { findOverflow, mayBeNamed, numbersOf, type Stub, stubsIn } from './overflow.js';
 
 /** The number of verified buckets that are remembered, which covers what a small write has read before. */
 const REMEMBERED_BUCKETS = 8;
+/** The tags of very long names, because a request looks up each of its names many times. */
+const LONG_NAMES = new WeakMap<Uint8Array, { readonly hash: KeyHash; readonly tag: number }>();
 
 /** A stored collection. It is valid until the next change to the store. */
 export class StoredHash implements BucketSource, FieldReader {
@@ -28,6 +35,8 @@ export class StoredHash implements BucketSource, FieldReader {
   readonly valueBytes: number = 0;
   readonly weight: number = 0;
   readonly pageWeight: number = 0;
+  readonly overflowBytes: number = 0;
+  readonly nextOverflow: number = 0;
   /** Whether `read` verifies each bucket, because nothing has done so before (segments-needed.ts). */
   verifies = false;
   private readonly partition: PartitionStore;
@@ -52,6 +61,8 @@ export class StoredHash implements BucketSource, FieldReader {
       this.valueBytes = head.valueBytes;
       this.weight = head.weight;
       this.pageWeight = head.pageWeight;
+      this.overflowBytes = head.overflowBytes;
+      this.nextOverflow = head.nextOverflow;
       return;
     }
     this.fields = view.value();
@@ -62,24 +73,46 @@ export class StoredHash implements BucketSource, FieldReader {
   }
 
   tagOf(name: Uint8Array): number {
-    return this.partition.hash.keyTag(name, 0, name.length);
+    const { hash } = this.partition;
+    if (name.length <= LIMITS.largeElementBytes) return hash.keyTag(name, 0, name.length);
+    let known = LONG_NAMES.get(name);
+    if (known?.hash !== hash) LONG_NAMES.set(name, (known = { hash, tag: hash.keyTag(name, 0, name.length) }));
+    return known.tag;
   }
 
   field(name: Uint8Array): Uint8Array | null | undefined {
+    if (this.overflowBytes > 0 && this.mayBeLarge(name)) return undefined;
+    const value = this.storedValue(name);
+    return value && !(value instanceof Uint8Array) ? concatBytes(value) : value;
+  }
+
+  private mayBeLarge(name: Uint8Array): boolean {
+    const isMatch = (stub: Stub): boolean => stub.sizeBytes > LIMITS.largeElementBytes && mayBeNamed(stub, name, this);
+    return [...bucketsWith(this, [name])].some((bucket) =>
+      stubsIn(this.readIntact(bucket) ?? EMPTY_BYTES).some(isMatch),
+    );
+  }
+
+  /** Works like `field` for a field of any size, and returns a value in overflow records as its borrowed parts. */
+  storedValue(name: Uint8Array): StoredValue | null | undefined {
     const paged = pagedBucketOf(this, name);
     const value = paged === undefined ? null : this.fieldIn(paged, name);
     if (value !== null || (paged !== undefined && !this.isMixed)) return value;
     return this.fieldIn(hashedBucketOf(this, this, name), name);
   }
 
-  private fieldIn(bucket: number, name: Uint8Array): Uint8Array | null | undefined {
+  private fieldIn(bucket: number, name: Uint8Array): StoredValue | null | undefined {
     const fields = this.readIntact(bucket);
-    return fields && (valueIn(fields, name) ?? null);
+    if (fields === undefined) return undefined;
+    const value = valueIn(fields, name) ?? null;
+    if (value !== null || this.overflowBytes === 0) return value;
+    const found = findOverflow(new FieldCursor(fields), name, this);
+    return found && found.value;
   }
 
   /** Returns a bucket's fields, which are borrowed if the bucket is a single record. */
   read(bucket: number): Uint8Array | undefined {
-    return this.verifies ? this.readIntact(bucket) : (this.inFirstRecord(bucket) ?? this.readRecords(bucket, false));
+    return this.verifies ? this.readIntact(bucket) : (this.inFirstRecord(bucket) ?? this.records?.read(bucket, false));
   }
 
   /** It drops no damaged segment, so everything that was read before stays valid. */
@@ -89,7 +122,7 @@ export class StoredHash implements BucketSource, FieldReader {
     let count = 0;
     for (let known = this.verified; known !== undefined; known = known.next, count++)
       if (known.bucket === bucket) return known.fields;
-    const fields = this.readRecords(bucket, true);
+    const fields = this.records?.read(bucket, true);
     if (fields !== undefined && count < REMEMBERED_BUCKETS) this.verified = { bucket, fields, next: this.verified };
     return fields;
   }
@@ -98,18 +131,12 @@ export class StoredHash implements BucketSource, FieldReader {
     return this.head === undefined ? this.fields : bucket === ROOT_BUCKET ? this.head.root : undefined;
   }
 
-  private readRecords(bucket: number, verifies: boolean): Uint8Array | undefined {
-    const { partition, records, head } = this;
-    const { found } = partition;
-    const own = records?.find(numberOf(bucket)) ?? 0;
-    if (own === 0 || (verifies && !partition.isSound(own))) return undefined;
-    if (pieceCountIn(found) === 0 && head?.pieces.has(bucket) !== true) return found.value();
-    const pieces: (Uint8Array | undefined)[] = [];
-    records?.eachOf(bucket, (location, _, hasFields) => {
-      const isUsable = location !== 0 && (!verifies || partition.isSound(location));
-      if (hasFields) pieces.push(isUsable ? found.value() : undefined);
-    });
-    return pieces.every((piece) => piece !== undefined) ? concatBytes(pieces) : undefined;
+  piecesOf(stub: Stub): readonly Uint8Array[] | undefined {
+    return this.records?.valuesOf(numbersOf(stub), true);
+  }
+
+  mayHaveRecord(number: number): boolean {
+    return this.records !== undefined && this.partition.index.first(this.records.tagOf(number)) !== 0;
   }
 
   /** Returns whether the bucket is local and intact. Damaged data is dropped (PartitionStore.isReadable). */
@@ -123,24 +150,39 @@ export class StoredHash implements BucketSource, FieldReader {
     return false;
   }
 
-  /** Returns whether part of the bucket is lost. */
-  hasLost(bucket: number): boolean {
-    const { partition, records } = this;
+  /** Returns whether one of the records that `eachNeeded` visits is lost. */
+  hasLost(bucket: number, names?: readonly Uint8Array[]): boolean {
     let hasLost = false;
-    records?.eachOf(bucket, (location) => {
-      hasLost ||= location === 0 && partition.unsettled === 0;
+    this.eachNeeded(bucket, names, (location) => {
+      hasLost ||= location === 0 && this.partition.unsettled === 0;
     });
     return hasLost;
   }
 
-  /** Returns the tags of the bucket's records that are not readable. */
-  unreadableTags(bucket: number): readonly number[] {
+  /** Returns the tags of the records that `eachNeeded` visits and that are not readable. */
+  unreadableTags(bucket: number, names?: readonly Uint8Array[]): readonly number[] {
     const { partition, records } = this;
     const tags: number[] = [];
-    records?.eachOf(bucket, (location, number) => {
+    if (records === undefined) return tags;
+    this.eachNeeded(bucket, names, (location, number) => {
       if (location === 0 || !partition.isReadable(location)) tags.push(records.tagOf(number));
     });
     return tags;
+  }
+
+  /** Visits the records of a bucket, and the overflow records of the named fields in it, or of all without names. */
+  private eachNeeded(
+    bucket: number,
+    names: readonly Uint8Array[] | undefined,
+    visit: (location: Location, number: number) => void,
+  ): void {
+    const { records } = this;
+    if (records === undefined) return;
+    records.eachOf(bucket, visit);
+    for (const stub of records.stubsOf(bucket)) {
+      if (names?.some((name) => mayBeNamed(stub, name, this)) === false) continue;
+      for (const number of numbersOf(stub)) visit(records.find(number), number);
+    }
   }
 }
 

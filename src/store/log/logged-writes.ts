@@ -3,6 +3,9 @@
  * order, one per log entry and invisible to readers, and then the write that it belongs to, which is decided when it is
  * applied and makes the value visible. No entry is therefore large, and small writes proceed in between.
  *
+ * From cluster version 9 on, a write with large collection elements is uploaded too. Its pieces have an empty key and
+ * hold the encoded write, which an `execute` then applies.
+ *
  * A piece that does not follow its predecessor is ignored, and its proposer resends it. A finish with missing pieces
  * does nothing.
  *
@@ -29,6 +32,7 @@ export type LoggedWrite =
     }
   /** `write` has an empty value and takes its value from the upload. */
   | { readonly type: 'finish'; readonly upload: number; readonly totalBytes: number; readonly write: ValueWrite }
+  | { readonly type: 'execute'; readonly upload: number }
   | { readonly type: 'drop'; readonly upload: number }
   /**
    * Replaces the stored form of the key's value if it still has that version. Only memory usage changes (repacking.ts).
@@ -50,6 +54,7 @@ export function loggedKeyAndValueBytes(write: Exclude<LoggedWrite, WriteRequest>
       return write.write.key.length;
     case 'repack':
       return write.key.length + write.value.length;
+    case 'execute':
     case 'drop':
       return 0;
   }

@@ -4,7 +4,7 @@
  *
  *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset rules count(varint) mark(varint)* count(varint) write*
  *   offset  := clockOffsetMs(varint) in format 5; earlier formats have none, and mean 0
- *   rules   := 0(1 byte) | (1 | 2 | 3)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
+ *   rules   := 0(1 byte) | (1 | 2 | 3 | 4)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
  *   write   := kind(1 byte) fields
  *
  * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only
@@ -30,7 +30,7 @@ const BEFORE_VERSION_2 = 3;
 const OLDEST_FORMAT = 2;
 
 /** The write kinds in addition to those of the commands (commands/). */
-const KIND = { piece: 7, finish: 8, drop: 9, repack: 18 } as const;
+const KIND = { piece: 7, finish: 8, drop: 9, repack: 18, execute: 31 } as const;
 const POLICY = { noeviction: 0, lru: 1, ttl: 2 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
@@ -38,6 +38,8 @@ const LRU_KEEPS_LARGE = 3;
 const KNOWS_COLLECTIONS = 2;
 /** The marker of rules that also have `hasSmallRecords`, from cluster version 8 on. */
 const SMALL_RECORDS = 3;
+/** The marker of rules that also have `hasLargeElements`, from cluster version 9 on. */
+const LARGE_ELEMENTS = 4;
 
 export interface WriteBatch {
   readonly timeMs: number;
@@ -100,6 +102,7 @@ function loggedBytes(write: LoggedWrite): number {
   switch (write.type) {
     case 'piece':
     case 'finish':
+    case 'execute':
     case 'drop':
     case 'repack':
       return loggedKeyAndValueBytes(write) + WRITE_OVERHEAD_BYTES;
@@ -113,6 +116,7 @@ function needsFormat4(write: LoggedWrite): boolean {
     case 'piece':
     case 'drop':
       return false;
+    case 'execute':
     case 'repack':
       return true;
     case 'finish':
@@ -131,8 +135,9 @@ function encodeLogged(writer: ByteWriter, write: LoggedWrite): void {
     case 'finish':
       writer.uint8(KIND.finish).varint(write.upload).varint(write.totalBytes);
       return encodeWrite(writer, write.write);
+    case 'execute':
     case 'drop':
-      writer.uint8(KIND.drop).varint(write.upload);
+      writer.uint8(KIND[write.type]).varint(write.upload);
       return;
     case 'repack':
       writer.uint8(KIND.repack).lengthAndBytes(write.key).varint(write.version);
@@ -168,9 +173,9 @@ function decodeLogged(reader: ByteReader): LoggedWrite {
       const version = reader.varint();
       return { type: 'repack', key, version, value: reader.lengthAndBytes(), isPacked: reader.uint8() === 1 };
     }
+    case KIND.execute:
     case KIND.drop:
-      reader.uint8();
-      return { type: 'drop', upload: reader.varint() };
+      return { type: reader.uint8() === KIND.drop ? 'drop' : 'execute', upload: reader.varint() };
     default:
       return decodeWrite(reader);
   }
@@ -179,14 +184,21 @@ function decodeLogged(reader: ByteReader): LoggedWrite {
 function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
   if (rules === undefined) return void writer.uint8(0);
   writer
-    .uint8(rules.hasSmallRecords === true ? SMALL_RECORDS : rules.knowsCollections === true ? KNOWS_COLLECTIONS : 1)
+    .uint8(markerOf(rules))
     .varint(rules.maxBytes === Infinity ? 0 : rules.maxBytes)
     .uint8(rules.keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[rules.policy]);
+}
+
+function markerOf({ knowsCollections, hasSmallRecords, hasLargeElements }: MemoryRules): number {
+  if (hasLargeElements === true) return LARGE_ELEMENTS;
+  return hasSmallRecords === true ? SMALL_RECORDS : knowsCollections === true ? KNOWS_COLLECTIONS : 1;
 }
 
 function decodeRules(reader: ByteReader): MemoryRules | undefined {
   const form = reader.uint8();
   if (form === 0) return undefined;
+  if (form === LARGE_ELEMENTS)
+    return { ...decodeCap(reader), knowsCollections: true, hasSmallRecords: true, hasLargeElements: true };
   if (form === SMALL_RECORDS) return { ...decodeCap(reader), knowsCollections: true, hasSmallRecords: true };
   return form === KNOWS_COLLECTIONS ? { ...decodeCap(reader), knowsCollections: true } : decodeCap(reader);
 }

@@ -5,6 +5,7 @@ import type { OverlayKey } from './overlay-key.js';
 
 export interface CollectionHost {
   readonly allowsCompactTrees: boolean;
+  readonly allowsLargeElements: boolean;
   /** Charges the running command for one field. */
   onField(bytes: number): void;
   /** Called at the first change since the last save. */
@@ -29,6 +30,10 @@ export class OverlayCollection implements CollectionFields {
 
   get allowsCompactTrees(): boolean {
     return this.host.allowsCompactTrees;
+  }
+
+  get allowsLargeElements(): boolean {
+    return this.host.allowsLargeElements;
   }
 
   get(name: string): Uint8Array | undefined {

@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../collection.js';
 import type { ChangedFields } from '../commands/change-hash.js';
 import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields.js';
@@ -19,6 +20,10 @@ export interface StoredFields {
   readonly expiresAtMs: number;
   /** Undefined if the store may change while the overlay is in use. */
   readonly reader: FieldReader | undefined;
+  /** See `FieldReader`. */
+  readonly overflowBytes: number;
+  /** See `KeyListener`. */
+  onLargeElements(bytes: number): void;
   answer(question: FieldQuery): Uint8Array | null;
 }
 
@@ -91,11 +96,31 @@ export class OverlayFields implements ChangedFields {
     return encodeValues(question.names.map((name) => this.get(name)));
   }
 
+  /** Returns whether the collection would be small without its large elements, and fits in one reply with them. */
+  admitsWholeRead(): boolean {
+    let largeBytes = this.stored?.overflowBytes ?? 0;
+    for (const { name, value } of this.changed())
+      if (value !== undefined && name.length + value.length > LIMITS.largeElementBytes)
+        largeBytes += name.length + value.length;
+    return this.valueBytes <= Math.min(LIMITS.maxDeliveredBytes, largeBytes) + LIMITS.maxTransactionBytes;
+  }
+
+  private query(question: FieldQuery): Uint8Array | null {
+    const { stored } = this;
+    if (stored === undefined) return null;
+    if (stored.overflowBytes <= LIMITS.largeElementBytes) return stored.answer(question);
+    // A program that must restart in time slices does so before anything is copied, if that is predictable.
+    if (question.type !== 'some' && question.type !== 'page') stored.onLargeElements(0);
+    const answer = stored.answer(question);
+    if (answer !== null && answer.length > LIMITS.largeElementBytes) stored.onLargeElements(answer.length);
+    return answer;
+  }
+
   private answerAboutMany(question: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
-    if (stored !== undefined && this.changeCount === 0) return stored.answer(question);
+    if (stored !== undefined && this.changeCount === 0) return this.query(question);
     const added = this.changed().flatMap(({ name, value, stored: old }) => (value && !old ? [{ name, value }] : []));
-    const ask = (asked: FieldQuery): Field[] => this.asTheyAre(fieldsIn(stored?.answer(asked) ?? EMPTY_BYTES));
+    const ask = (asked: FieldQuery): Field[] => this.asTheyAre(fieldsIn(this.query(asked) ?? EMPTY_BYTES));
     switch (question.type) {
       case 'all':
         return encodeFields([...ask(question), ...added]);
@@ -107,7 +132,7 @@ export class OverlayFields implements ChangedFields {
         return encodeFields(one === undefined ? ask(question) : [one]);
       }
       case 'page': {
-        const { next, fields } = pageIn(stored?.answer(question) ?? null);
+        const { next, fields } = pageIn(this.query(question));
         return pageOf(next, encodeFields([...this.asTheyAre(fields), ...(next === 0 ? added : [])]));
       }
     }
@@ -180,7 +205,7 @@ export class OverlayFields implements ChangedFields {
 
   private read(names: readonly Uint8Array[]): readonly KnownField[] {
     if (names.length === 0) return [];
-    const answer = this.stored?.answer({ type: 'fields', names, of: this.of });
+    const answer = this.query({ type: 'fields', names, of: this.of });
     const values = answer ? valuesIn(answer, names.length) : [];
     return names.map((name, i) => {
       const stored = values[i] ?? undefined;

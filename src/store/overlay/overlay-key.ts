@@ -32,6 +32,8 @@ export interface KeyListener {
   onDeleted(key: Uint8Array): void;
   /** Returns whether a string above `LIMITS.maxTransactionBytes` may be read whole. It may throw to abort the program. */
   admitsLargeString(bytes: number): boolean;
+  /** Is told the size of the large elements that are read. It may throw to abort the program. */
+  onLargeElements(bytes: number): void;
 }
 
 export class OverlayKey implements ValueKeys {
@@ -68,7 +70,7 @@ export class OverlayKey implements ValueKeys {
     this.overlay = overlay;
     this.read = read;
     this.timeMs = timeMs;
-    const found = read({ type: 'inspect', key, opens: isStoreStill });
+    const found = read({ type: 'inspect', key, opens: true });
     // What is over by now is removed before a transaction looks at it.
     this.isOver = found.type === 'inspect' && found.found && (found.expiresAtMs ?? Infinity) <= timeMs;
     if (found.type !== 'inspect' || !found.found || this.isOver) {
@@ -87,7 +89,9 @@ export class OverlayKey implements ValueKeys {
             fieldCount,
             valueBytes,
             expiresAtMs,
-            reader,
+            reader: isStoreStill ? reader : undefined,
+            overflowBytes: reader?.overflowBytes ?? 0,
+            onLargeElements: (bytes) => overlay.listener?.onLargeElements(bytes),
             answer: (hash) => this.ask({ type: 'get', key, hash }),
           });
   }
@@ -154,7 +158,7 @@ export class OverlayKey implements ValueKeys {
    */
   checkSize(): void {
     const most = LIMITS.maxTransactionBytes;
-    if (this.valueBytes <= most) return;
+    if (this.valueBytes <= most || this.fields?.admitsWholeRead() === true) return;
     const told = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
     const limit =
       this.fields === undefined ? `${LIMITS.maxScriptLargeStringBytes} bytes of large strings` : `values of ${most}`;

@@ -3,7 +3,7 @@
  * (commands/) without changing the store. At the end, their combined effect is returned as requests that have the same
  * effect on keys that are still as they were seen. Each field is written once.
  */
-import { toLatin1 } from '../../base/bytes.js';
+import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import type { Collection } from '../collection.js';
@@ -40,6 +40,7 @@ export class TransactionOverlay implements CollectionHost {
   listener: KeyListener | undefined;
   /** See `CollectionFields`. */
   allowsCompactTrees = false;
+  allowsLargeElements = false;
   /** The collections that the running command has changed. */
   private unsaved: OverlayCollection[] = [];
   private keys = new Map<string, OverlayKey>();
@@ -132,7 +133,10 @@ export class TransactionOverlay implements CollectionHost {
 
   /** The keys that have been accessed, in their original state. */
   get seen(): readonly SeenKey[] {
-    return [...this.keys.values()].map(({ seen }) => seen);
+    const all = [...this.keys.values()].map(({ seen }) => seen);
+    if (this.absent !== undefined)
+      for (const [name] of this.absent) all.push({ key: fromLatin1(name), version: 0, expiresAtMs: null });
+    return all;
   }
 
   /** Yields the keys that have been accessed, in their current state. */

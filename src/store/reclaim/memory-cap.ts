@@ -57,6 +57,11 @@ export interface MemoryRules {
    * requires `knowsCollections`, and stays in force once set.
    */
   readonly hasSmallRecords?: true;
+  /**
+   * Large fields have overflow records (hashes/overflow.ts), and extend the limit of a transaction. It applies from
+   * cluster version 9 on, requires `hasSmallRecords`, and stays in force once set.
+   */
+  readonly hasLargeElements?: true;
 }
 
 /** The share of `liveLimitBytes` up to which a store has headroom. */
@@ -70,7 +75,8 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
     a.policy === b.policy &&
     a.keepsLarge === b.keepsLarge &&
     a.knowsCollections === b.knowsCollections &&
-    a.hasSmallRecords === b.hasSmallRecords
+    a.hasSmallRecords === b.hasSmallRecords &&
+    a.hasLargeElements === b.hasLargeElements
   );
 }
 
@@ -103,6 +109,8 @@ export class MemoryCap {
   knowsCollections = false;
   /** See `MemoryRules.hasSmallRecords`. */
   hasSmallRecords = false;
+  /** See `MemoryRules.hasLargeElements`. */
+  hasLargeElements = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.

@@ -87,6 +87,7 @@ export class Segment {
     this.sizeBytes = sizeBytes;
     this.firstBytes = firstBytes;
     this.usedAt = ++pool.openings;
+    pool.onOpened?.();
   }
 
   /** The size of the block, or 0 if the segment's bytes were dropped. */

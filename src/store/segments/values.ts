@@ -279,7 +279,9 @@ export class Values {
     if (view.kind !== RECORD_HASH_HEAD) return false;
     const { count } = decodeHeadValue(view);
     if (count > MOST_BUCKETS_AT_ONCE) return true;
-    return (this.cap.knowsCollections && count > FEW_BUCKETS && this.remains.hasPlaceFor(view)) || !this.isWhole(view);
+    // Overflow records are found through their buckets, which only lazy freeing has repaired if they are damaged.
+    const isMuch = count > FEW_BUCKETS || decodeHashHead(view).overflowBytes > 0;
+    return (this.cap.knowsCollections && isMuch && this.remains.hasPlaceFor(view)) || !this.isWhole(view);
   }
 
   private markedWithout({ bytes, keyStart, keyEnd }: RecordView): MarkedCounts {

@@ -13,6 +13,8 @@ const KEEPS_LARGE = POLICIES.length;
 const NEXT_LIST = -(2 ** 32);
 /** The last number of a store with `hasSmallRecords`. */
 const SMALL_RECORDS = NEXT_LIST - 1;
+/** Takes the place of that number in a store that also has `hasLargeElements`. */
+const LARGE_ELEMENTS = NEXT_LIST - 2;
 
 /**
  * Returns the decision state. The policy is encoded as its index in the list of policies, or as the index after the
@@ -36,7 +38,7 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...(store.cap.knowsCollections
       ? [NEXT_LIST, ...store.values.remains.position, NEXT_LIST, ...store.evictor.lasting.position]
       : []),
-    ...(store.cap.hasSmallRecords ? [SMALL_RECORDS] : []),
+    ...(store.cap.hasSmallRecords ? [store.cap.hasLargeElements ? LARGE_ELEMENTS : SMALL_RECORDS] : []),
   ];
 }
 
@@ -51,7 +53,8 @@ export function restoreDecisionState(store: SegmentStore, state: readonly number
   const [remains, lasting] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
   store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, remains < 0 ? undefined : remains));
   store.cap.knowsCollections = remains >= 0;
-  store.cap.hasSmallRecords = state.at(-1) === SMALL_RECORDS;
+  store.cap.hasLargeElements = state.at(-1) === LARGE_ELEMENTS;
+  store.cap.hasSmallRecords = store.cap.hasLargeElements || state.at(-1) === SMALL_RECORDS;
   if (remains >= 0) {
     store.values.remains.restore(state.slice(remains + 1, lasting));
     store.evictor.lasting.restore(state.slice(lasting + 1, store.cap.hasSmallRecords ? -1 : undefined));

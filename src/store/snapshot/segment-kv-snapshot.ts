@@ -6,6 +6,7 @@
  *   first    := format(1 byte) founded(1 byte) seedLow(varint) seedHigh(varint) lastVersion(varint) count(varint) upload*
  *               clockOffsetMs(varint, only in format 3)
  *   upload   := number(varint) refused(1 byte, 0: no) (key version(varint) fragments(varint) bytes(varint) taken(varint) | message)
+ *             | number(varint) 255(1 byte) size(varint) bytes          an encoded write, from cluster version 9 on
  */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
@@ -14,12 +15,13 @@ import type { Rejection } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 import { SnapshotLoader, type StoreSnapshot as SegmentSnapshot } from './snapshot.js';
 import type { StoreRestore, StoreSnapshot } from '../store.js';
-import type { UploadState } from '../log/uploads.js';
+import { bufferForWrite, type UploadState } from '../log/uploads.js';
 
 const FORMAT = 2;
 /** The format for a store with a clock offset, which needs cluster version 7. Other stores do not use it. */
 const FORMAT_WITH_OFFSET = 3;
 const LENGTH_BYTES = 4;
+const ENCODED_WRITE = 255;
 /** The refusal codes. Their indexes are stored on disk, so the list may only be appended to. */
 const REFUSALS: readonly Rejection['code'][] = [
   'STORE_FULL',
@@ -29,10 +31,10 @@ const REFUSALS: readonly Rejection['code'][] = [
   'OVERLOADED',
 ];
 /**
- * The maximum frame size. It is far above a segment with its bitmaps, or a header with every fragment of the largest
- * value.
+ * The maximum frame size. The largest frame is a first one with the encoded writes that are being uploaded, of which
+ * there are at most two.
  */
-const MAX_FRAME_BYTES = 16 * 1024 * 1024;
+const MAX_FRAME_BYTES = 128 * 1024 * 1024;
 
 /**
  * A piece holds several segments only while the store has already released them, and is then at most this size plus one
@@ -195,13 +197,18 @@ function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads }: KvS
       writer
         .uint8(1 + REFUSALS.indexOf(state.refusal.code))
         .lengthAndBytes(new TextEncoder().encode(state.refusal.message));
+    } else if ('encoded' in state) {
+      writer
+        .uint8(ENCODED_WRITE)
+        .varint(state.encoded.length)
+        .lengthAndBytes(state.encoded.subarray(0, state.filledBytes));
     } else {
       const { key, version, count, valueBytes, fragmentBytes } = state.run;
       writer.uint8(0).lengthAndBytes(key).varint(version).varint(count).varint(valueBytes).varint(fragmentBytes);
     }
   }
   if (clockOffsetMs > 0) writer.varint(clockOffsetMs);
-  return writer.finish();
+  return writer.finishView();
 }
 
 function decodeUploads(reader: ByteReader, seed: HashSeed): UploadState[] {
@@ -211,6 +218,13 @@ function decodeUploads(reader: ByteReader, seed: HashSeed): UploadState[] {
   for (let i = 0; i < count; i++) {
     const upload = reader.varint();
     const refused = reader.uint8();
+    if (refused === ENCODED_WRITE) {
+      const [totalBytes, filled] = [reader.varint(), reader.lengthAndBytes()];
+      const encoded = bufferForWrite(totalBytes, filled.length);
+      encoded.set(filled);
+      uploads.push({ upload, encoded, filledBytes: filled.length });
+      continue;
+    }
     if (refused > 0) {
       const code = REFUSALS[refused - 1];
       if (code === undefined) throw new MalformedBytes(`an upload refused for unknown reason ${refused}`);

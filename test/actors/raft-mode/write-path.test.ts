@@ -4,6 +4,8 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { decodeWriteBatch } from '../../../src/store/log/write-batch.js';
 import type { KvReply, WriteReply, WriteRequest } from '../../../src/store/requests.js';
+import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
+import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { pendingRequest } from '../../support/callers.js';
 
@@ -257,4 +259,41 @@ describe('a large value', () => {
     path.onNotProposed(drop?.ticket ?? 0, 'uncommitted-limit');
     expect(texts(taken())).toEqual(['drop 3']);
   });
+});
+
+test.each([
+  ['add', ['append', 'piece', 'piece', 'piece', 'execute']],
+  ['addFirst', ['piece', 'piece', 'piece', 'execute', 'append']],
+] as const)('after %s, a large element is logged as %j, across snapshots', (method, expected) => {
+  path = new WritePath(undefined, undefined, undefined, () => true);
+  const [key, value] = [Uint8Array.of(2), Buffer.alloc(1_100_000, 'abcdefg')];
+  const request: WriteRequest = { type: 'change-hash', key, change: { type: 'set', fields: [{ name: key, value }] } };
+  let outcome: unknown;
+  path[method](pendingRequest(request, (result) => (outcome = result)));
+  path.add(track().write);
+  let store = new SegmentKvStore();
+  store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+  const logged: string[] = [];
+  for (let round = 0; round < 3; round++) {
+    for (const { ticket, data } of path.takeProposals(() => headerAt(1_000))) {
+      const { writes } = decodeWriteBatch(data);
+      const index = logged.push(writes.map(({ type }) => type).join());
+      path.onProposed(ticket, index, 1);
+      path.onApplied(
+        index,
+        1,
+        writes.map((write) => store.apply(write)),
+      );
+      const pieces = store.snapshot().pieces();
+      store = new SegmentKvStore();
+      const restore = store.startRestore();
+      for (const piece of pieces) restore.write(piece);
+      restore.finish();
+    }
+  }
+  expect([logged, outcome]).toMatchObject([expected, { count: 1 }]);
+  const stored = store.read({ type: 'get', key, hash: { type: 'all' } }, 0);
+  expect(stored.type === 'get' && stored.value !== null && value.equals(stored.value.subarray(-value.length))).toBe(
+    true,
+  );
 });

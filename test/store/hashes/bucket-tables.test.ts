@@ -14,6 +14,7 @@ import { leftoversIn } from '../../support/leftovers.js';
 
 const OLD_RULES = { ...NO_CAP, knowsCollections: true } as const;
 const NEW_RULES = { ...OLD_RULES, hasSmallRecords: true } as const;
+const NEWEST_RULES = { ...NEW_RULES, hasLargeElements: true } as const;
 
 class Collection {
   readonly store = new SegmentKvStore();
@@ -99,6 +100,7 @@ test.each(['whole', 'degraded'])('a %s collection keeps its fields in every layo
     const { store } = collection;
     for (let step = 0; step < 340; step++) {
       if (step === 30) store.setMemoryRules(NEW_RULES);
+      if (step === (seed % 2 === 0 ? 30 : 180)) store.setMemoryRules(NEWEST_RULES);
       const write = collection.nextWrite(prng, step % 150 < 60);
       if (state === 'whole') store.apply(write);
       else collection.applyDegraded(write);
@@ -120,20 +122,23 @@ test.each(['whole', 'degraded'])('a %s collection keeps its fields in every layo
   expect([...layouts].sort()).toEqual(['large root', 'missing', 'mixed', 'one record', 'paged', 'unpaged']);
 });
 
-test('a store that is restored from a snapshot goes on writing the same records', () => {
-  const [collection, prng] = [new Collection(), new Prng(1)];
-  const [{ store }, copy] = [collection, new SegmentKvStore()];
-  for (let step = 0; step < 30; step++) store.apply(collection.nextWrite(prng, true));
-  store.setMemoryRules(NEW_RULES);
-  const restore = copy.startRestore();
-  for (const piece of store.snapshot().pieces()) restore.write(piece);
-  restore.finish();
-  for (let step = 0; step < 30; step++) {
-    const write = collection.nextWrite(prng, true);
-    for (const replica of [store, copy]) replica.apply(write);
-  }
-  expect(copy.stateHash()).toBe(store.stateHash());
-});
+test.each([NEW_RULES, NEWEST_RULES])(
+  'a store that is restored from a snapshot goes on writing the same records: %#',
+  (rules) => {
+    const [collection, prng] = [new Collection(), new Prng(1)];
+    const [{ store }, copy] = [collection, new SegmentKvStore()];
+    for (let step = 0; step < 30; step++) store.apply(collection.nextWrite(prng, true));
+    store.setMemoryRules(rules);
+    const restore = copy.startRestore();
+    for (const piece of store.snapshot().pieces()) restore.write(piece);
+    restore.finish();
+    for (let step = 0; step < 30; step++) {
+      const write = collection.nextWrite(prng, true);
+      for (const replica of [store, copy]) replica.apply(write);
+    }
+    expect(copy.stateHash()).toBe(store.stateHash());
+  },
+);
 
 test.each([
   [1, 1],

@@ -19,6 +19,13 @@ const someBatch = fc.record({
       fc.constant({ maxBytes: 1_000_000, policy: 'lru', keepsLarge: true } as const),
       fc.constant({ maxBytes: Infinity, policy: 'ttl', knowsCollections: true } as const),
       fc.constant({ maxBytes: 1, policy: 'lru', knowsCollections: true, hasSmallRecords: true } as const),
+      fc.constant({
+        maxBytes: 1,
+        policy: 'lru',
+        knowsCollections: true,
+        hasSmallRecords: true,
+        hasLargeElements: true,
+      } as const),
     ),
     { nil: undefined },
   ),

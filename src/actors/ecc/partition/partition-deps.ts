@@ -96,8 +96,9 @@ export interface Serving {
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
   const { cap } = deps.primary.store;
-  if (cap.hasSmallRecords) return;
-  const { collections, smallRecords } = deps.features();
+  if (cap.hasLargeElements) return;
+  const { collections, smallRecords, largeElements } = deps.features();
   cap.knowsCollections ||= collections;
-  cap.hasSmallRecords = smallRecords;
+  cap.hasSmallRecords ||= smallRecords;
+  cap.hasLargeElements = largeElements;
 }
