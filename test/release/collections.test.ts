@@ -45,7 +45,19 @@ class Collections {
     await ask(scene, 'n1', `RPUSH list ${added.join(' ')}`, 'LPOP list', 'RPOP list 10');
     await ask(scene, 'n2', `HSET hash ${pairs.join(' ')}`, `HDEL hash ${gone}`);
     await ask(scene, 'n3', `ZADD large ${pairs.join(' ')}`, `ZREM large ${gone}`, `ZADD small ${this.next} last`);
-    for (const id of scene.founders) {
+    await this.expectOn(scene, scene.founders);
+  }
+
+  /** Returns inline commands that rewrite some elements, and leave the same contents however many of them take effect. */
+  rewrites(): string {
+    const rewrite = (each: string, i: number): string =>
+      `LSET list ${i} ${each}\r\nHSET hash ${each} ${each}\r\n` +
+      `MULTI\r\nZREM large ${each}\r\nZADD large ${each} ${each}\r\nEXEC\r\n`;
+    return this.elements.slice(0, 100).map(rewrite).join('');
+  }
+
+  async expectOn(scene: ReleaseScene, ids: readonly string[]): Promise<void> {
+    for (const id of ids) {
       expect(await ask(scene, id, 'LRANGE list 0 -1')).toEqual(this.elements);
       expect(await ask(scene, id, 'ZRANGE large 0 -1')).toEqual(this.elements);
       expect(await ask(scene, id, `HMGET hash ${this.elements.join(' ')}`)).toEqual(this.elements);
@@ -64,6 +76,22 @@ class Collections {
     for (const record of [{ list: elements }, { hash: byName }, { zset: byName }, { zset: { last: `${this.next}` } }])
       expect(records, stderr).toContainEqual(expect.objectContaining(record));
   }
+}
+
+/** Each write converts a few buckets and pages, so the node dies while the collections have parts in both layouts. */
+async function killDuringConversion(scene: ReleaseScene, collections: Collections): Promise<void> {
+  const id = await scene.leader(...scene.founders);
+  const [node, socket] = [scene.node(id), await RedisSocket.open(scene.planOf(id).redis)];
+  socket.send(collections.rewrites());
+  for (let i = 0; i < 30; i++) expect(await socket.reply()).not.toMatch(/^-/);
+  node.signal('SIGKILL');
+  await node.ended;
+  socket.close();
+  const survivors = scene.founders.filter((other) => other !== id);
+  await scene.untilServing(...survivors);
+  await collections.expectOn(scene, survivors);
+  await scene.start(id);
+  await scene.untilWhole();
 }
 
 async function upgrade(scene: ReleaseScene): Promise<void> {
@@ -99,6 +127,7 @@ async function upgrade(scene: ReleaseScene): Promise<void> {
     'the cluster version rises',
     async () => (await scene.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION,
   );
+  await killDuringConversion(scene, collections);
   await consume();
   await collections.change(scene);
   await collections.expectInDump(scene);
