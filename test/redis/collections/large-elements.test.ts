@@ -105,3 +105,10 @@ test('a script stores and returns an element of the maximum size', async () => {
   const reply = await ask(['EVAL', script, '1', 'k', element]);
   expect(reply === element || reply).toBe(true);
 });
+
+test('a stream entry whose values are too large together is refused', async () => {
+  const value = 'x'.repeat(LIMITS.maxFieldBytes / 2);
+  expect(await ask(['XADD', 'k', '*', 'a', value, 'b', value])).toMatch(
+    /^-ERR the entry has \d+ bytes, at most 17825792/,
+  );
+});
