@@ -72,13 +72,18 @@ function thrown(play: () => void): string | undefined {
     play();
     return undefined;
   } catch (error) {
-    return String(error).split('\n')[0]?.slice(0, 120);
+    return firstLineOf(error);
   }
+}
+
+function firstLineOf(error: unknown): string {
+  return String(error).replace(/\n.*/s, '').slice(0, 120);
 }
 
 async function hunt(mode: string, seeds: readonly number[]): Promise<HuntOutcome> {
   for (const [i, seed] of seeds.entries()) {
-    const how = await noticed(mode, seed);
+    // A checker throws if it cannot decode what a node has stored.
+    const how = await noticed(mode, seed).catch(firstLineOf);
     if (how !== undefined) return { caught: true, seeds: i + 1, seed, how };
   }
   return { caught: false, seeds: seeds.length, seed: undefined, how: '' };
