@@ -1,5 +1,5 @@
 /**
- * `npm run mutants -- [--mode raft|ecc|group|leases|near|scripts] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
+ * `npm run mutants -- [--mode raft|ecc|group|leases|near|scripts|transactions] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
  * of test/simulator/mutants/ one at a time, and runs the simulator until it detects each. It fails if a bug goes
  * undetected, if a mutation no longer applies, or if the unmodified program fails a seed that caught a bug.
  *
@@ -33,6 +33,7 @@ const MODES = {
   // Leases and maps alone, under leaders that are deposed without knowing it.
   leases: ECC_MUTATIONS.filter(({ world }) => world === 'leases'),
   near: ECC_MUTATIONS.filter(({ world }) => world === 'near'),
+  transactions: ECC_MUTATIONS.filter(({ world }) => world === 'transactions'),
 };
 const CONTROL = 'no bug';
 

@@ -201,6 +201,8 @@ export class RpcServer {
     }
     if (this.refuses(authContext, request, caller)) return;
     const current = this.inCurrentForm(request);
+    if (isScripted(request) && request.requests.length > 1 && !this.areTogether(request.requests.map(({ key }) => key)))
+      this.activity.spanningKeys.onRequest(request);
     const asked = this.outcomes.begin(current, caller, authContext.address, FIRST_PAUSE_MS);
     this.plane.ask(current, patienceWith(current), false, asked);
   }
@@ -269,10 +271,7 @@ export class RpcServer {
     return new Promise((resolve) => this.gate.onceEnabled(feature, () => resolve()));
   }
 
-  /**
-   * Returns whether a transaction on these keys can execute atomically: they are in the same hash slot, or the cluster
-   * is in raft mode.
-   */
+  /** Returns whether one log entry can change these keys: they are in the same hash slot, or the cluster is in raft mode. */
   areTogether(keys: readonly Uint8Array[]): boolean {
     const [first, ...others] = keys;
     if (first === undefined || others.length === 0) return true;
@@ -319,6 +318,7 @@ export class RpcServer {
       checkRequest(request);
       if (
         request.type === 'transaction' &&
+        request.script === undefined &&
         !this.areTogether([...request.unchanged, ...request.requests].map(({ key }) => key))
       ) {
         throw new DcacheError('INVALID_ARGUMENT', NOT_TOGETHER);

@@ -480,6 +480,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       isHindered: () => this.router.isHindered || this.checkpoints?.failure !== undefined,
       shortage: () => this.router.shortage,
       troubles: this.troubles,
+      routes: this.router,
       giveBack: (pending) => this.router.giveBack(pending),
       onRoles: () => this.router.onRoles(),
       onReportDue: () => this.report(),

@@ -273,6 +273,11 @@ export const LIMITS = {
    * not done.
    */
   maxForwardsUnderWay: 4_096,
+  /** The limits of what one cross-partition transaction locks and reads, which its coordinator keeps in memory. */
+  maxCrossPartitionKeys: 50_000,
+  maxCrossPartitionBytes: 16 * MIB,
+  /** A partition with more bytes of unresolved transactions accepts no further ones. A transfer's first message has them all. */
+  maxNoteBytes: 4 * MIB,
   /**
    * Limits the bytes queued for the socket of a forwarding link. Above this, requests are refused and replies with
    * values take another route.

@@ -290,6 +290,33 @@ export const METRICS = {
     help: 'Bytes of records that this node rewrote as a primary during cleaning and eviction; ecc mode.',
     labels: [],
   },
+  transactions: {
+    type: 'counter',
+    name: 'dcache_cross_partition_transactions_total',
+    help: 'Requests that this node completed as the coordinator of a cross-partition transaction; ecc mode.',
+    labels: ['kind'],
+    values: ['read', 'write'],
+  },
+  transactionAborts: {
+    type: 'counter',
+    name: 'dcache_cross_partition_aborts_total',
+    help: 'Attempts of cross-partition transactions that were aborted and retried; ecc mode.',
+    labels: ['reason'],
+    values: ['conflict', 'unavailable'],
+  },
+  lockWaits: {
+    type: 'counter',
+    name: 'dcache_lock_waits_total',
+    help: 'Times that a request waited for a key that a cross-partition transaction had locked; ecc mode.',
+    labels: [],
+  },
+  nonAtomicFallbacks: {
+    type: 'counter',
+    name: 'dcache_non_atomic_fallbacks_total',
+    help: 'Redis commands and transactions that could not run atomically, and ran in steps.',
+    labels: ['kind'],
+    values: ['transaction', 'keys', 'gather', 'elements', 'rename'],
+  },
   refusedWrites: {
     type: 'counter',
     name: 'dcache_refused_writes_total',

@@ -77,6 +77,8 @@ export const FEATURE_VERSIONS = {
 
   /** A collection element may have 16 MiB, and large fields have overflow records (store/hashes/overflow.ts). */
   largeElements: 9,
+  /** Programs of the plain Redis port may use keys of several partitions (actors/ecc/transactions/). */
+  crossPartition: 9,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -353,12 +353,13 @@ function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][n
 
 /** Converts a node's activity to its message. Clients use the message directly, since its type is compatible. */
 function writeActivity(activity: NodeActivity): NodeActivityResponse {
-  const { nodeId, nowMs, samples, slow, busiest, largest, clients, events } = activity;
+  const { nodeId, nowMs, samples, slow, busiest, spanning, largest, clients, events } = activity;
   return {
     nodeId,
     nowMs,
     samples: samples.map((sample) => ({ ...sample, latencies: [...sample.latencies] })),
     slow: slow.map((request) => ({ ...request })),
+    spanning: spanning.map((key) => ({ ...key })),
     busiest: busiest.map((key) => ({ ...key })),
     largest: largest.map((value) => ({ ...value })),
     clients: clients.map((client) => ({ ...client })),

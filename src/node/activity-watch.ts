@@ -66,6 +66,7 @@ export class ActivityWatch {
       samples: samples.filter(({ endMs }) => endMs > sinceMs),
       slow: activity.slowRequests.all,
       busiest: activity.busyKeys.busiest,
+      spanning: activity.spanningKeys.busiest,
       largest: this.largest.look(this.plane.stores, Math.random),
       clients: countClients(this.connected()),
       events: this.events.all,
@@ -90,7 +91,8 @@ export class ActivityWatch {
       ...this.activity.takeTotals(),
     };
     this.samples = keptSamples([...this.samples, sample], endMs);
-    if (++this.taken % BUSY_SPANS === 0) this.activity.busyKeys.turn(MOST_BUSY_KEYS);
+    if (++this.taken % BUSY_SPANS === 0)
+      for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.turn(MOST_BUSY_KEYS);
   }
 
   private newEvictions(): number {

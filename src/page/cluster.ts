@@ -26,6 +26,7 @@ const parts = {
   legend: new Part(element('ul', { class: 'legend', 'aria-label': 'Memory by use' }), sections.memoryLegend),
   groups: new Part(element('div'), sections.groups),
   busiest: new Part(element('div'), sections.busiest),
+  spanning: new Part(element('div'), sections.spanning),
   largest: new Part(element('div'), sections.largest),
   slow: new Part(element('div'), sections.slow),
   events: new Part(element('div'), sections.events),
@@ -60,6 +61,8 @@ const span = element(
 span.addEventListener('change', () => shown && timeline && showCharts(shown, timeline));
 
 const groups = folded('Shard placement', parts.groups.node);
+const spanning = section('Keys that would gain from a hash tag', parts.spanning.node);
+spanning.hidden = true;
 const recovery = section('Recovery', parts.recovery.node);
 document.body.append(
   element(
@@ -77,6 +80,7 @@ document.body.append(
     section('Recent events', parts.events.node),
     section('Look up a key', keySearch),
     section('Hot keys', parts.busiest.node),
+    spanning,
     section('Largest keys found so far', parts.largest.node),
     section('Slow requests', parts.slow.node),
     section('Clients', parts.clients.node),
@@ -103,6 +107,8 @@ function show(overview: Overview): void {
   groups.hidden = overview.groups.length === 0;
   parts.groups.show({ groups: overview.groups, nodes: nodes.map(({ nodeId }) => ({ nodeId })) });
   parts.busiest.show({ busiest });
+  spanning.hidden = overview.spanning.length === 0;
+  parts.spanning.show({ spanning: overview.spanning });
   parts.largest.show({ largest });
   parts.slow.show({ slow });
   parts.events.show({ events });

@@ -214,6 +214,14 @@ export function busiest({ busiest: all }: Pick<Overview, 'busiest'>): readonly C
   return [table('Keys with the most requests', ['key', 'ops/s', 'share'], rows, ['key'], EXPLAINED)];
 }
 
+export function spanning({ spanning: all }: Pick<Overview, 'spanning'>): readonly Child[] {
+  const rows = all.map(({ key, perSecond: rate }) => [key, perSecond(rate)]);
+  return [
+    element('p', {}, 'Transactions that start with these keys span partitions. A common hash tag makes them faster.'),
+    table('First keys of cross-partition transactions', ['key', 'ops/s'], rows, ['key'], EXPLAINED),
+  ];
+}
+
 export function largest({ largest: all }: Pick<Overview, 'largest'>): readonly Child[] {
   if (all.length === 0) return [element('p', {}, 'None found yet among the keys that you may read.')];
   return [

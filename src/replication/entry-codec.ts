@@ -4,7 +4,8 @@
  *
  *   entry    header command*
  *   header   time, keys, bytes with an expiry, large values; if keys have been flushed: 8 version; if other databases have keys:
- *            9 the count of each; if the time is ahead of the wall clock: 10 clock offset
+ *            9 the count of each; if the time is ahead of the wall clock: 10 clock offset; if notes change:
+ *            11 count (name, 0 | reserved bytes + 1, bytes)*
  *   open     1 segment, head
  *   put      2 to, tag, superseded records, adopted records, record
  *   move     3 to, from, tag, record
@@ -20,12 +21,14 @@ import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
 import { LIMITS } from '../base/limits.js';
+import { fromLatin1, toLatin1 } from '../base/bytes.js';
 import { DATABASES, type MarkedCounts, NONE_MARKED } from '../store/databases.js';
 import { type Location, type SegmentLayout, UNIT_BYTES } from '../store/segments/layout.js';
 import type { RemoveReason } from '../store/segments/location-commands.js';
 import { RecordRefs } from '../store/segments/record.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { type Head, segmentCharge } from '../store/segments/segment.js';
+import { changeCost, type NoteChange } from './notes.js';
 
 /** The store's counters after the entry, from which a new primary continues. */
 export interface EntryHeader {
@@ -39,6 +42,8 @@ export interface EntryHeader {
   readonly liveFrom: number;
   /** The part of `keys` that belongs to other databases. */
   readonly marked: MarkedCounts;
+  /** The notes that the entry changes, from cluster version 9 on. The header of an image or transfer has all notes. */
+  readonly notes?: readonly NoteChange[] | undefined;
 }
 
 /** Receives the commands of an entry in order. All arguments are borrowed for the call. */
@@ -79,6 +84,7 @@ const LOSE = 7;
 const LIVE_FROM = 8;
 const MARKED = 9;
 const CLOCK_OFFSET = 10;
+const NOTES = 11;
 const HEADS: readonly Head[] = ['write', 'move'];
 const REASONS: readonly RemoveReason[] = ['delete', 'expire', 'evict'];
 
@@ -101,10 +107,28 @@ function writeHeader(writer: ByteWriter, header: EntryHeader): ByteWriter {
     for (const count of marked) writer.varint(count);
   }
   if (clockOffsetMs > 0) writer.uint8(CLOCK_OFFSET).varint(clockOffsetMs);
+  if (header.notes !== undefined && header.notes.length > 0) writeNotes(writer, header.notes);
   return writer;
 }
 
-/** Reads the header of an entry, or a standalone header. */
+function writeNotes(writer: ByteWriter, notes: readonly NoteChange[]): void {
+  writer.uint8(NOTES).varint(notes.length);
+  for (const [name, note] of notes) {
+    writer.lengthAndBytes(fromLatin1(name)).varint(note === undefined ? 0 : note.reservedBytes + 1);
+    if (note !== undefined) writer.lengthAndBytes(note.bytes);
+  }
+}
+
+function readNotes(reader: ByteReader): readonly NoteChange[] | undefined {
+  let notes: NoteChange[] | undefined;
+  for (let left = readOptional(reader, NOTES); left > 0; left--) {
+    const [name, reservedBytes] = [toLatin1(reader.lengthAndBytes()), reader.varint() - 1];
+    (notes ??= []).push([name, reservedBytes < 0 ? undefined : { reservedBytes, bytes: reader.lengthAndBytes() }]);
+  }
+  return notes;
+}
+
+/** Reads the header of an entry, or a standalone header. Its notes are views of `bytes`. */
 export function decodeHeader(bytes: Uint8Array): EntryHeader {
   return readHeader(new ByteReader(bytes));
 }
@@ -118,6 +142,7 @@ function readHeader(reader: ByteReader): EntryHeader {
     liveFrom: readOptional(reader, LIVE_FROM),
     marked: readMarked(reader),
     clockOffsetMs: readOptional(reader, CLOCK_OFFSET),
+    notes: readNotes(reader),
   };
 }
 
@@ -313,9 +338,10 @@ export const INDEX_ENTRY_BYTES = 24;
  */
 export function costOfEntry(bytes: Uint8Array, layout: SegmentLayout): number {
   let cost = bytes.length + LOG_ENTRY_BYTES;
-  visitEntry(bytes, {
+  const { notes } = visitEntry(bytes, {
     open: (segment) => (cost += segmentCharge(layout.sizeBytes(segment))),
     put: () => (cost += INDEX_ENTRY_BYTES),
   });
+  if (notes !== undefined) for (const change of notes) cost += changeCost(change);
   return cost;
 }

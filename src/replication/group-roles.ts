@@ -38,6 +38,7 @@ import { Primary, type PartitionConfiguration } from './primary.js';
 import { RecordedStore } from './recorded-store.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
 import { TransferPace } from './transfer-pace.js';
+import { Notes } from './notes.js';
 
 export interface GroupRolesDeps {
   readonly self: GroupMember;
@@ -374,7 +375,7 @@ export class GroupRoles {
     const { store, appliedIndex, header } = image;
     const log = this.newLog(appliedIndex, image.appliedEpoch);
     log.append(image.entries);
-    return { store, log, appliedIndex, header };
+    return { store, log, appliedIndex, header, notes: new Notes(header.notes) };
   }
 
   /** Used only when the partition itself starts empty. */
@@ -386,6 +387,7 @@ export class GroupRoles {
       log: this.newLog(logStart, 0),
       appliedIndex: logStart,
       header: EMPTY_HEADER,
+      notes: new Notes(),
     };
   }
 

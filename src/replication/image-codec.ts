@@ -314,7 +314,14 @@ class ImageReader {
       epoch: reader.varint(),
       bytes: reader.lengthAndBytes(),
     }));
-    this.partitions.push({ position, store, appliedIndex, appliedEpoch, header: decodeHeader(begin.header), entries });
+    this.partitions.push({
+      position,
+      store,
+      appliedIndex,
+      appliedEpoch,
+      header: decodeHeader(new Uint8Array(begin.header)),
+      entries,
+    });
     if (!store.beginTransfer(begin)) throw new MalformedBytes('an open segment is not what it says of itself');
     for (let left = begin.sealed.length; left > 0; left--) {
       this.readSealed(store);

@@ -21,6 +21,7 @@ import { ParityFolds, ParityShards } from './parity-shards.js';
 import { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, imageOfState, type PartitionState } from './partition-state.js';
 import { SegmentCandidates } from './reusable-segments.js';
+import { Notes } from './notes.js';
 
 export interface ReplayDeps extends ImageMemory {
   codecOf(k: number, m: number): ErasureCodec;
@@ -178,7 +179,10 @@ class ReplayedGroup {
       const log = new PartitionLog(appliedIndex, appliedEpoch);
       log.append(entries);
       const applier = applierTo(store, this.parity && new ParityFolds(this.parity, position), new Set());
-      this.partitions.set(position, { state: { store, log, appliedIndex, header }, applier });
+      this.partitions.set(position, {
+        state: { store, log, appliedIndex, header, notes: new Notes(header.notes) },
+        applier,
+      });
     }
   }
 

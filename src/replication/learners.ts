@@ -138,12 +138,12 @@ export class Learners {
    * Starts the streams that have been accepted, and cuts the next segments.
    * @param rebuildsAhead See TransferStream.cut.
    */
-  cut(header: EntryHeader, rebuildsAhead: boolean, nowMs: number): void {
+  cut(header: () => EntryHeader, rebuildsAhead: boolean, nowMs: number): void {
     const { store, log } = this.state;
     for (const { progress, stream } of this.learners.values()) {
       if (stream.isBroken) continue;
       if (!stream.hasBegun && progress.hasPromised) {
-        stream.begin(store, log, this.epoch, header);
+        stream.begin(store, log, this.epoch, header());
         progress.beginAt(log.lastIndex);
       }
       for (const number of stream.cut(store, log.lastIndex, rebuildsAhead, nowMs)) {

@@ -13,6 +13,7 @@ import { RecordRefs } from '../store/segments/record.js';
 import type { Head } from '../store/segments/segment.js';
 import { type EntryHeader, type EntryVisitor, LOG_ENTRY_BYTES, visitEntry, VisitLists } from './entry-codec.js';
 import type { PartitionImage } from './group-image.js';
+import type { Notes } from './notes.js';
 import type { ParityFolds } from './parity-shards.js';
 import type { PartitionLog } from './partition-log.js';
 
@@ -23,10 +24,26 @@ export interface PartitionState {
   appliedIndex: number;
   /** The header of the entry at appliedIndex, from which a new primary continues. */
   header: EntryHeader;
+  /** The notes at appliedIndex. */
+  readonly notes: Notes;
+}
+
+/** Advances appliedIndex over the entry with this header. */
+export function advance(state: PartitionState, header: EntryHeader): void {
+  if (header.notes !== undefined) for (const change of header.notes) state.notes.apply(change);
+  state.header = header;
+  state.appliedIndex++;
+}
+
+/** Returns the header for an image or transfer. */
+export function withAllNotes(header: EntryHeader, { all }: Notes): EntryHeader {
+  return { ...header, notes: all.size === 0 ? undefined : [...all] };
 }
 
 /** Returns the image of a partition whose store is the state at `appliedIndex`. */
-export function imageOfState(position: number, { store, log, appliedIndex, header }: PartitionState): PartitionImage {
+export function imageOfState(position: number, state: PartitionState): PartitionImage {
+  const { store, log, appliedIndex } = state;
+  const header = withAllNotes(state.header, state.notes);
   const borrowed = log.slice(appliedIndex + 1, log.lastIndex, Infinity);
   // The log may recycle the buffers of these entries before the image has been written.
   const entries = borrowed.map((entry) => ({ ...entry, bytes: copyBytes(entry.bytes) }));
@@ -63,10 +80,7 @@ export function applierTo(store: PartitionStore, folds: ParityFolds | undefined,
 
 /** Applies the entries after appliedIndex, up to and including `index`. Does nothing if they are already applied. */
 export function applyThrough(state: PartitionState, index: number, applier: EntryApplier): void {
-  while (state.appliedIndex < index) {
-    state.header = applier.apply(state.log.get(state.appliedIndex + 1).bytes);
-    state.appliedIndex++;
-  }
+  while (state.appliedIndex < index) advance(state, applier.apply(state.log.get(state.appliedIndex + 1).bytes));
 }
 
 /** Returns the memory needed to apply the pending entries, beyond what they already occupy in the log. */

@@ -27,7 +27,15 @@ import type { GroupJournal } from './group-journal.js';
 import type { ParityFolds } from './parity-shards.js';
 import type { KeptSums } from './kept-sums.js';
 import type { NodeMemory } from './node-memory.js';
-import { applierTo, applyThrough, unappliedCost, type PartitionState } from './partition-state.js';
+import type { Note, Notes } from './notes.js';
+import {
+  advance,
+  applierTo,
+  applyThrough,
+  unappliedCost,
+  type PartitionState,
+  withAllNotes,
+} from './partition-state.js';
 import { PrimaryMemory, ReleaseQueue } from './primary-memory.js';
 import type { RecordedStore } from './recorded-store.js';
 import type { TransferPace } from './transfer-pace.js';
@@ -183,9 +191,9 @@ export class Primary {
     );
   }
 
-  /** The memory that may still be needed to apply the inherited entries. */
+  /** The memory that may still be needed to apply the inherited entries, and that notes hold or reserve. */
   get promisedBytes(): number {
-    return this.newest === undefined ? unappliedCost(this.deps.state) : 0;
+    return (this.newest === undefined ? unappliedCost(this.deps.state) : 0) + this.notes.costBytes;
   }
 
   /** The bytes of segments that have been cut for learners and not yet sent. */
@@ -242,6 +250,17 @@ export class Primary {
     return { removed, index };
   }
 
+  /** The newest notes. */
+  get notes(): Notes {
+    return (this.newest ?? this.deps.state).notes;
+  }
+
+  /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
+  setNote(name: string, note: Note | undefined): void {
+    this.notes.apply([name, note]);
+    this.newest?.recorder.note([name, note]);
+  }
+
   /** Appends an entry that is only a header, so that the next primary learns the store's time and clock offset (I34). */
   logTime(): void {
     assert(this.serving && this.newest !== undefined, 'only a primary that serves changes its partition');
@@ -285,6 +304,11 @@ export class Primary {
   uncommittedIndexOf(tag: number): number {
     const index = this.changes.indexOf(tag);
     return index > this.commitIndex ? index : 0;
+  }
+
+  /** Returns a number that rises when a key with this tag is created, and is at least the index of its last change. */
+  lastChangeOf(tag: number): number {
+    return this.changes.indexOf(tag);
   }
 
   // ------------------------------------------------------------------ configuration
@@ -385,7 +409,7 @@ export class Primary {
     const isHurried = state.log.journal === undefined || !this.releases.isEmpty;
     for (const peer of this.backups) sender.sendTo(peer, this.epoch, nowMs, isHurried);
     if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
-    if (newest !== undefined) learners.cut(newest.header(), !memory.isShort, nowMs);
+    if (newest !== undefined) learners.cut(() => withAllNotes(newest.header(), newest.notes), !memory.isShort, nowMs);
     for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);
     this.maybeCommit();
     state.log.dropThrough(Math.min(this.commitIndex, learners.neededFrom(memory.learnerLogBytes) - 1));
@@ -468,10 +492,10 @@ export class Primary {
     if (this.newest === undefined) applyThrough(state, index, applierTo(state.store, folds, new Set()));
     else {
       while (state.appliedIndex < index) {
-        folds?.onCommitted(state.store, state.log.get(state.appliedIndex + 1).bytes);
-        state.appliedIndex++;
+        const { bytes } = state.log.get(state.appliedIndex + 1);
+        folds?.onCommitted(state.store, bytes);
+        advance(state, decodeHeader(bytes));
       }
-      state.header = decodeHeader(state.log.get(index).bytes);
     }
     port.onCommitted(name.position, index);
   }

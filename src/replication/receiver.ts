@@ -35,6 +35,7 @@ import type { ParityFolds } from './parity-shards.js';
 import type { NodeMemory, Pressure } from './node-memory.js';
 import type { PartitionLog } from './partition-log.js';
 import { applierTo, applyThrough, type EntryApplier, type PartitionState, unappliedCost } from './partition-state.js';
+import { Notes } from './notes.js';
 
 export interface ReceiverDeps {
   readonly name: PartitionName;
@@ -114,7 +115,7 @@ export class Receiver {
   get promisedBytes(): number {
     const { current } = this;
     if (current === undefined || !this.deps.memory.isLimited) return 0;
-    return this.grant.outstanding(current.log) + unappliedCost(current);
+    return this.grant.outstanding(current.log) + unappliedCost(current) + current.notes.costBytes;
   }
 
   get state(): PartitionState | undefined {
@@ -227,7 +228,8 @@ export class Receiver {
     const store = this.deps.newStore();
     if (!store.beginTransfer(begin)) return this.breakOff();
     const log = this.deps.newLog(begin.index, begin.indexEpoch);
-    this.current = { store, log, appliedIndex: begin.index, header: decodeHeader(begin.header) };
+    const header = decodeHeader(begin.header);
+    this.current = { store, log, appliedIndex: begin.index, header, notes: new Notes(header.notes) };
     for (const { number } of begin.sealed) this.awaited.add(number);
     this.phase = 'undecided';
     this.deps.kept.onList(begin.sealed, (numbers) => this.onDecided(from, numbers));

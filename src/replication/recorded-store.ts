@@ -22,6 +22,7 @@ import {
   LOG_ENTRY_BYTES,
   visitEntry,
 } from './entry-codec.js';
+import { changeBytes, changeCost, type NoteChange, Notes } from './notes.js';
 import type { PartitionState } from './partition-state.js';
 
 interface RecordedStoreOptions {
@@ -33,6 +34,8 @@ export class RecordedStore {
   readonly segments: SegmentStore;
   private readonly state: PartitionState;
   readonly recorder: EntryRecorder;
+  /** The notes after the newest entry. Those of `state` follow only when an entry commits, so they need no rollback. */
+  readonly notes: Notes;
 
   /**
    * @param state It must be applied to the end of its log.
@@ -44,6 +47,7 @@ export class RecordedStore {
   ) {
     const { store, header } = state;
     this.state = state;
+    this.notes = new Notes(state.notes.all);
     store.checksBytes = true;
     this.recorder = new EntryRecorder(store, () => this.header(), LIMITS.maxEntryBytes, state.log.buffers);
     this.segments = new SegmentStore({
@@ -117,6 +121,9 @@ export class EntryRecorder implements LocationCommands {
   private pieces: Uint8Array[] = [];
   private changedTags: number[] = [];
   private releasedNumbers: number[] = [];
+  /** The changes to notes that are not yet in an entry, and their size. */
+  private notes: NoteChange[] | undefined;
+  private noteBytes = 0;
   /** The memory that members may need for the commands so far, in addition to their bytes (entry-codec.ts). */
   private openCost = 0;
   /** Whether splitting is forbidden, because the current changes must form one entry. */
@@ -146,12 +153,12 @@ export class EntryRecorder implements LocationCommands {
 
   /** The bytes of the commands that are not yet in an entry. */
   get openBytes(): number {
-    return this.writer.length;
+    return this.writer.length + this.noteBytes;
   }
 
   /** The memory that the open commands may cost a member, as `costOfEntry` will compute for their entry. */
   get costBytes(): number {
-    const bytes = this.writer.length;
+    const bytes = this.openBytes;
     return bytes === 0 ? 0 : bytes + MOST_HEADER_BYTES + LOG_ENTRY_BYTES + this.openCost;
   }
 
@@ -198,9 +205,17 @@ export class EntryRecorder implements LocationCommands {
 
   /** Closes the current entry, so that later commands go into a new one. */
   cut(): void {
-    if (this.writer.length === 0) return;
-    this.pieces.push(this.writer.finish(this.headerNow()));
-    this.openCost = 0;
+    if (this.openBytes === 0) return;
+    const { notes } = this;
+    this.pieces.push(this.writer.finish(notes === undefined ? this.headerNow() : { ...this.headerNow(), notes }));
+    this.notes = undefined;
+    this.noteBytes = this.openCost = 0;
+  }
+
+  note(change: NoteChange): void {
+    (this.notes ??= []).push(change);
+    this.noteBytes += changeBytes(change);
+    this.openCost += changeCost(change);
   }
 
   /** Records the changes of `work` in one entry, so that members get them atomically, like a transaction. */

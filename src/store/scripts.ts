@@ -4,7 +4,7 @@
 import { concatBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import type { RequestOfType } from './keyspace.js';
-import type { ReadKey } from './overlay/transaction-overlay.js';
+import type { ReadKey, RemoteKeys } from './overlay/overlay-key.js';
 import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
 
 export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
@@ -25,6 +25,13 @@ export function asLongProgram(program: Uint8Array): Uint8Array {
 
 export function isLongScript(request: KvRequest): boolean {
   return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_SIGN;
+}
+
+/** The prefix of a message of a cross-partition transaction (actors/ecc/transactions/), from cluster version 9 on. */
+export const MESSAGE_SIGN = 131;
+
+export function isMessage(request: KvRequest): boolean {
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === MESSAGE_SIGN;
 }
 
 /** Returns the error of a node that was assembled without a script engine. */
@@ -69,8 +76,9 @@ export class KeyNeeded extends Error {
  * Called for each undeclared key that a script uses. Returns false if the key belongs elsewhere, and may throw
  * KeyNeeded.
  * @param key The key in its stored form.
+ * @param isCluster Whether the client uses the Redis Cluster port.
  */
-export type BuiltKeys = (key: Uint8Array) => boolean;
+export type BuiltKeys = (key: Uint8Array, isCluster: boolean) => boolean;
 
 /**
  * A script that processes so much that it runs in many time slices, on its own overlay (docs/internals/replication.md,
@@ -81,6 +89,7 @@ export interface LongScript {
   step(): ScriptAnswer | undefined;
   /** Whether a key has changed since the script accessed it, so that the script must restart. */
   readonly isOvertaken: boolean;
+  hasSeen(key: Uint8Array): boolean;
   /**
    * Returns the script's effects, which are valid as long as it is not overtaken. `unchanged` lists only the keys that
    * expiry or eviction could invalidate, unless the script writes large elements, which raft mode applies much later.
@@ -107,7 +116,7 @@ export interface ScriptEngine {
    * @param isHere Checks undeclared keys. By default all keys are local.
    * @param knowsCollections The value in the store's `MemoryRules`.
    */
-  begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections?: boolean): void;
+  begin(read: ReadKey, nowMs: number, isHere?: BuiltKeys, knowsCollections?: boolean, remote?: RemoteKeys): void;
   /**
    * Runs a script. Nothing in the script makes it throw, except KeyNeeded.
    * @param keys Gets of the keys that the script has declared.
@@ -120,7 +129,13 @@ export interface ScriptEngine {
    */
   runLone(request: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined;
   /** Like `begin` followed by `run`, but runs alongside other scripts. */
-  beginLong(request: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript;
+  beginLong(
+    request: ScriptedTransaction,
+    read: ReadKey,
+    nowMs: number,
+    isHere?: BuiltKeys,
+    remote?: RemoteKeys,
+  ): LongScript;
   /** Returns why the text is not a valid script, or undefined if it is. */
   faultOf(text: Uint8Array): string | undefined;
   /** The keys that scripts have accessed since `begin`, in their state at that time. */

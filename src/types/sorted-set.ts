@@ -80,9 +80,13 @@ export function readScores(
   });
 }
 
+export function isMemberField(name: Uint8Array): boolean {
+  return name[0] === MEMBER.charCodeAt(0);
+}
+
 /** Returns views of the members that a field stands for. Each member of a set belongs to exactly one field. */
 export function membersIn({ name, value }: Field): readonly ScoredMember[] {
-  if (name[0] === MEMBER.charCodeAt(0)) return [{ member: name.subarray(1), score: scoreIn(value) }];
+  if (isMemberField(name)) return [{ member: name.subarray(1), score: scoreIn(value) }];
   const page = bytesEqual(name, ROOT_NAME) ? compactPageIn(value) : undefined;
   return page === undefined ? [] : Array.from({ length: page.length }, (_, i) => scoredIn(page.element(i)));
 }

@@ -4,7 +4,7 @@
  *
  *   --jobs=10000 --rounds=3    added by thousands, and then worked by 50 workers at all nodes
  *   --remove                   instead: `drain` and `clean` of so many, while another client asks for another key
- *   --mode=ecc                 in database 8
+ *   --mode=ecc --database=8    in database 0, each script is a cross-partition transaction
  */
 import { createRequire } from 'node:module';
 import { cpus } from 'node:os';
@@ -48,6 +48,7 @@ const { values: flags } = parseArgs({
     rounds: { type: 'string', default: '3' },
     remove: { type: 'boolean', default: false },
     mode: { type: 'string', default: 'raft' },
+    database: { type: 'string', default: '8' },
   },
 });
 const [jobs, mode] = [Number(flags.jobs), flags.mode === 'ecc' ? 'ecc' : 'raft'] as const;
@@ -57,7 +58,7 @@ const BULK = 1_000;
 const rates = new Map<System, number[]>();
 
 const at = ({ doors }: System, door = 0): Options => ({
-  connection: { port: doors[door % doors.length]?.port ?? 0, db: mode === 'ecc' ? 8 : 0 },
+  connection: { port: doors[door % doors.length]?.port ?? 0, db: mode === 'ecc' ? Number(flags.database) : 0 },
 });
 
 async function measure(system: System, what: string, work: () => Promise<unknown>): Promise<void> {

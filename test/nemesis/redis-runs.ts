@@ -18,6 +18,7 @@ export function testOverRedis(
       const report = await expectToPass(shape, seed, seconds, protocol);
       expect(faultsIn(report)).toBeGreaterThan(0);
       expect(report.rounds[0]?.done).toBeGreaterThan(100);
+      if (protocol === 'redis') expect(report.rounds[0]?.transactions).toBeGreaterThan(0);
       // Of no request that clients send.
       expect(report.rounds[0]?.failures.has('INVALID_ARGUMENT')).toBe(false);
     },

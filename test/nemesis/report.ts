@@ -28,6 +28,7 @@ export function describeReport(report: RunReport): string {
     `  ${done + notDone + unknown} operations checked, ${notDone} of them not done, ${unknown} unknown, ${sum((r) => r.nearHits)} answered near`,
     `  ${sum((r) => r.undecidedKeys)} keys were too tangled for the checker`,
     `  ${keptReads} reads of values whose history was over, ${keptValues} of them at the end`,
+    `  ${sum((r) => r.transactions)} transactions checked for strict serializability`,
     `  ${sum((r) => r.messages.heard)} messages heard, ${sum((r) => r.messages.owed)} of which were not to be missed`,
     `  whole again ${seconds1(max((r) => r.wholeAfterMs))} s after the last fault at the latest`,
     `  somebody was answered at least every ${seconds1(max((r) => r.longestStallMs))} s`,

@@ -20,6 +20,7 @@ import { inLanes, type KeptValues } from './kept-values.js';
 import { judgeMessages, type MessageCounts } from './messages.js';
 import type { Nemesis } from './nemesis.js';
 import { accessTo, type Protocol } from './protocols.js';
+import { TransactionClients } from './transaction-clients.js';
 import { Finding } from './verdict.js';
 import { drawWorkload, Workload } from './workload.js';
 
@@ -57,6 +58,8 @@ export interface RoundReport {
   readonly done: number;
   readonly notDone: number;
   readonly unknown: number;
+  /** The acknowledged multi-key transactions. */
+  readonly transactions: number;
   readonly messages: MessageCounts;
   readonly nearHits: number;
   readonly undecidedKeys: number;
@@ -100,6 +103,8 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
   const reader = connect(rotated(cluster.endpoints, plan.number), losses);
   const ports = cluster.nodeIds.map((node, i) => [node, cluster.redisEndpoints[i] ?? ''] as const);
   const channels = new ChannelClients(new Map(deps.hasChannels ? ports : []), `r${plan.number} news `);
+  const transacting = protocol === 'redis' ? cluster.redisEndpoints : [];
+  const transactions = new TransactionClients(transacting, `r${plan.number} log `, new Prng(plan.seed + 1));
   try {
     const prng = new Prng(plan.seed);
     const parameters = drawWorkload(prng);
@@ -111,6 +116,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     );
     const ended = await workload.stop();
     await channels.stop();
+    await transactions.stop();
     if (outcome !== undefined) throw outcome.error;
     const mendedAtMs = performance.now();
     await untilWhole(deps);
@@ -122,6 +128,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     const operations = recorder.operations();
     const { undecided } = judge(operations);
     const messages = judgeChannels(channels, deps.nemesis, `${plan.historyFile}.messages.json`);
+    const transacted = await transactions.judge(deps.wholeBoundMs);
     if (losses.length > 0) throw new Finding('violation', `a client was told of a loss: ${losses[0]}`);
     keepWhatIsSettled(operations, kept);
     await kept.forgetOldest(reader);
@@ -132,6 +139,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
       notDone: count('not-done'),
       unknown: count('unknown'),
       messages,
+      transactions: transacted,
       nearHits: libraries.reduce((sum, client) => sum + (client.nearStatistics()?.hits ?? 0), 0),
       undecidedKeys: undecided,
       wholeAfterMs,
@@ -140,6 +148,7 @@ export async function playRound(plan: RoundPlan, deps: RoundDeps): Promise<Round
     };
   } finally {
     closeSync(file);
+    await transactions.stop();
     await Promise.all([...clients, reader].map((client) => client.close()));
   }
 }

@@ -26,27 +26,35 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     for (const line of lines) replies.push((await client.ask(...line.split(' '))).replaceAll('\r\n', ' ').trimEnd());
     return replies;
   };
-  const isTogether = shape.mode === 'raft';
 
-  test('keys of several slots are changed in order, and those of raft mode at once', async () => {
+  test('a transaction may use keys of several slots, and count them', async () => {
     expect(await ask('MULTI', 'SET a 1', 'INCR b', 'DBSIZE', 'EXEC')).toContain('*3 +OK :1 :2');
     expect((await ask('MULTI', 'SET a 1', 'INCR b', 'EXEC')).at(-1)).toBe('*2 +OK :2');
   });
 
-  test('after WATCH they are refused where others could come between, and nothing is done', async () => {
+  test('WATCH guards a write to another slot', async () => {
     await ask('SET a 1', 'SET b 2', 'WATCH a', 'MULTI', 'SET b moved');
     const [reply] = await ask('EXEC');
-    if (isTogether) expect(reply).toBe('*1 +OK');
-    else expect(reply).toMatch(/^-CROSSSLOT Keys in request don't hash to the same slot: give them a common hash tag/);
-    expect(await ask('GET b')).toEqual([isTogether ? '$5 moved' : '$1 2']);
+    expect(reply).toBe('*1 +OK');
+    expect(await ask('GET b')).toEqual(['$5 moved']);
     expect(await ask('WATCH a', 'MULTI', 'SET a 2', 'FLUSHALL', 'EXEC')).toContain('*2 +OK +OK');
     expect(await ask('DBSIZE')).toEqual([':0']);
   });
 
-  test('MSETNX is for keys that are together', async () => {
-    const [reply] = await ask('MSETNX new1 1 new2 2');
-    if (isTogether) expect(reply).toBe(':1');
-    else expect(reply).toMatch(/^-CROSSSLOT /);
+  test('MSETNX sets all keys or none', async () => {
+    expect(await ask('MSETNX new1 1 new2 2', 'MSETNX new3 3 new2 4', 'EXISTS new1 new2 new3')).toEqual([
+      ':1',
+      ':0',
+      ':2',
+    ]);
+  });
+
+  test.runIf(shape.mode === 'ecc')('the Redis Cluster port keeps a script to its hash slot', async () => {
+    const socket = await RedisSocket.open(cluster?.planOf('n1').redisCluster ?? '');
+    expect(await socket.ask('EVAL', "redis.call('GET', 'a') return redis.call('GET', 'b')", '0')).toMatch(
+      /^-CROSSSLOT /,
+    );
+    socket.close();
   });
 
   test('more than a transaction holds is done in order, and refused behind a WATCH before anything is done', async () => {

@@ -18,6 +18,7 @@ import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import { PartitionStore } from '../../src/store/segments/partition-store.js';
 import { unlimitedMemory } from '../support/unlimited-memory.js';
 import { recordingPort } from './recording-port.js';
+import { Notes } from '../../src/replication/notes.js';
 
 const HOLDER = 'a' as NodeId;
 const BACKUP = { nodeId: 'b' as NodeId, incarnation: 1 as Incarnation };
@@ -30,7 +31,13 @@ const EPOCH = 3;
 export function playHeldUpAck(): void {
   const memory = unlimitedMemory();
   const store = new PartitionStore(memory.pool, STANDARD_LAYOUT, new SipKeyHash({ low: 1, high: 2 }));
-  const state: PartitionState = { store, log: new PartitionLog(), appliedIndex: 0, header: EMPTY_HEADER };
+  const state: PartitionState = {
+    store,
+    log: new PartitionLog(),
+    appliedIndex: 0,
+    header: EMPTY_HEADER,
+    notes: new Notes(),
+  };
   const primary = new Primary(
     {
       name: { group: 0, position: 0 },

@@ -17,6 +17,7 @@ import { PartitionStore } from '../../src/store/segments/partition-store.js';
 import { SlabPool } from '../../src/store/segments/slab-pool.js';
 import { playHeldUpAck } from './held-up-ack.js';
 import { type Effect, recordingPort } from './recording-port.js';
+import { Notes } from '../../src/replication/notes.js';
 
 const member = (name: string, life = 1): GroupMember => ({ nodeId: name as NodeId, incarnation: life as Incarnation });
 const [b, c] = [member('b'), member('c')];
@@ -31,7 +32,13 @@ let primary: Primary;
 beforeEach(() => {
   effects = [];
   const store = new PartitionStore(new SlabPool(), STANDARD_LAYOUT, new SipKeyHash({ low: 1, high: 2 }));
-  const state: PartitionState = { store, log: new PartitionLog(), appliedIndex: 0, header: EMPTY_HEADER };
+  const state: PartitionState = {
+    store,
+    log: new PartitionLog(),
+    appliedIndex: 0,
+    header: EMPTY_HEADER,
+    notes: new Notes(),
+  };
   primary = new Primary(
     {
       name: { group: 0, position: 0 },

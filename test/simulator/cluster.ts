@@ -42,6 +42,7 @@ export class SimCluster {
     for (const node of this.world.nodes) node.start();
     for (const client of [...this.clients, ...this.nearReaders]) client.start();
     this.world.queue.start();
+    this.world.transactions.start();
     this.mishaps.start();
     this.userChanges.start();
     this.world.discovery.startFailovers();

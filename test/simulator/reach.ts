@@ -25,6 +25,7 @@ const IN_ANY_MODE = [
 const IN_ECC_MODE = [
   'writes refused for want of memory',
   'reads answered near',
+  'transaction histories found serializable',
   'copies recalled',
   'near reads put off',
   'departed members put back in sync',

@@ -37,13 +37,17 @@ export function recover(world: World, clients: readonly SimClient[]): Recovery {
       .then(() => unanswered--);
   }
   void world.queue.finish();
+  void world.transactions.finish();
   const look = (): void => {
     // Asked in any case: nodes whose cap cannot hold their part end the run, and refuse what the clients try.
     const disagreement =
       world.mode.disagreement() ??
       world.users.disagreement(world.nodes.map(({ host }) => host)) ??
       world.discovery.disagreement();
-    const problem = unanswered > 0 ? `${unanswered} clients wait for an answer` : (disagreement ?? world.queue.problem);
+    const problem =
+      unanswered > 0
+        ? `${unanswered} clients wait for an answer`
+        : (disagreement ?? world.queue.problem ?? world.transactions.problem);
     if (problem !== undefined && time.nowMs < deadlineMs) {
       time.after(LOOK_EVERY_MS, look);
       return;

@@ -15,6 +15,7 @@ import { SimDisk } from './disk.js';
 import { EccMode } from './ecc/ecc-mode.js';
 import { ExpiryWatch } from './expiry-watch.js';
 import { QueueClients } from './queues/queue-clients.js';
+import { TransactionClients } from './transaction-clients.js';
 import { TwinWatch } from './twins.js';
 import { HashWorkload } from './hashes.js';
 import { LargeCollections } from './large-collections.js';
@@ -65,6 +66,7 @@ export class World implements LifeWorld {
   readonly makers: MakerWatch;
   readonly hashes: HashWorkload;
   readonly queue: QueueClients;
+  readonly transactions: TransactionClients;
   readonly largeCollections: LargeCollections;
   readonly databases: DatabaseWatch;
   readonly discovery: DiscoveryWatch;
@@ -119,6 +121,7 @@ export class World implements LifeWorld {
     this.makers = new MakerWatch(this.reach, fail);
     this.hashes = new HashWorkload(this.reach, fail);
     this.queue = new QueueClients(this, new Prng(seed ^ 0x11575));
+    this.transactions = new TransactionClients(this, new Prng(seed ^ 0x2bc));
     this.largeCollections = new LargeCollections(this.reach, fail);
     this.mode = ecc === undefined ? new RaftMode(this) : new EccMode(this, ecc);
     this.nodes = defaultFounders(parameters.nodes).map(({ nodeId }) => {

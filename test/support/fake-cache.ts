@@ -75,6 +75,7 @@ export const NO_ADMIN: ClusterAdmin = {
     samples: [],
     slow: [],
     busiest: [],
+    spanning: [],
     largest: [],
     clients: [],
     events: [],

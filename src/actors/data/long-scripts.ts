@@ -55,6 +55,10 @@ export class LongScripts {
     return this.inProgress?.outcome !== undefined;
   }
 
+  hasSeen(key: Uint8Array): boolean {
+    return this.inProgress?.script.hasSeen(key) === true;
+  }
+
   /** Returns whether a script must wait for the one in progress. */
   holdsUp(request: ScriptedTransaction): boolean {
     const { inProgress } = this;

@@ -11,6 +11,7 @@ import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { type Caller, type KvReply, type KvRequest, releaseReply, requestBytes } from '../../store/requests.js';
+import { isMessage } from '../../store/scripts.js';
 import { NO_INVALIDATIONS } from '../../store/watch/invalidations.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
@@ -213,7 +214,10 @@ export class PendingRequests implements Among {
     caller: Caller,
   ): PendingRequest<Request> | undefined {
     const bytes = requestBytes(request);
-    if (this.open.size >= LIMITS.maxRequestsInFlight || this.openBytes + bytes > LIMITS.maxRequestBytesInFlight) {
+    const isFull =
+      this.open.size >= LIMITS.maxRequestsInFlight || this.openBytes + bytes > LIMITS.maxRequestBytesInFlight;
+    // The requests in flight may be waiting for a transaction's message. Its coordinator bounds their number.
+    if (isFull && !isMessage(request)) {
       const inProgress = `this node has ${this.open.size} requests of ${this.openBytes} bytes in flight`;
       const limits = `its limits are ${LIMITS.maxRequestsInFlight} and ${LIMITS.maxRequestBytesInFlight}`;
       caller.onFailure(new DcacheError('OVERLOADED', `${inProgress}, ${limits}; retry shortly`));

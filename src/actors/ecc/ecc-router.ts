@@ -15,8 +15,10 @@ import type { ClusterView } from '../../cluster/view.js';
 import { NONE_MARKED, sumOfCounts } from '../../store/databases.js';
 import { isWrite, type KvReply, type KvRequest, type ScanEntry } from '../../store/requests.js';
 import type { ScanReply, ScanRequest } from '../../store/scan/scan-page.js';
+import { isMessage } from '../../store/scripts.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { lacksNodes, noLeaderError, RequestRouter, type RequestRouterDeps } from '../data/request-router.js';
+import { isRepeatable } from './transactions/messages.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** The maximum backoff of a request that another node has refused. */
@@ -139,7 +141,22 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return this.draining ? undefined : this.routes[this.numberOf(key)]?.name;
   }
 
-  private numberOf(key: Uint8Array): number {
+  /** See `PartitionRoutes`. */
+  send(request: KvRequest, timeoutMs: number): Promise<KvReply> {
+    return new Promise((onReply, onFailure) => {
+      const asked = this.pending.accept(request, timeoutMs, false, { onReply, onFailure });
+      try {
+        if (asked !== undefined) this.route(asked);
+      } catch (error) {
+        // A defect in the middle of a change must stop the node, and not only reject this promise.
+        this.deps.scheduler.soon(() => {
+          throw error;
+        });
+      }
+    });
+  }
+
+  numberOf(key: Uint8Array): number {
     return partitionNumber(slotOf(key), this.routes.length);
   }
 
@@ -157,13 +174,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   private async routeToAll(pending: PendingRequest): Promise<void> {
     const { request } = pending;
     const { length: partitions } = this.routes;
-    const ask = (part: KvRequest): Promise<KvReply> => {
-      const timeoutMs = Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs());
-      return new Promise((onReply, onFailure) => {
-        const asked = this.pending.accept(part, timeoutMs, false, { onReply, onFailure });
-        if (asked !== undefined) this.route(asked);
-      });
-    };
+    const ask: Ask = (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()));
     try {
       if (request.type === 'count') pending.done(await countAll(partitions, ask));
       else if (request.type === 'scan') pending.done(await scanAll(partitions, request, ask));
@@ -200,15 +211,16 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   protected onForwardFailed(pending: PendingRequest, failure: DcacheError): void {
     const isRead = !isWrite(pending.request);
     const isForAnother = ELSEWHERE.includes(failure.code) || (isRead && failure.code === 'OUTCOME_UNKNOWN');
-    if (isForAnother) this.routeAgain(pending);
+    // When all nodes stop, a transaction message would keep this one from draining. Its sender repeats it if necessary.
+    if (isForAnother && !(this.draining && isMessage(pending.request))) this.routeAgain(pending);
     else pending.failed(failure);
   }
 
-  /** Reroutes reads that were sent to a former primary, which may be down or partitioned and never reply. */
+  /** Reroutes reads and transaction messages that were sent to a former primary, which may be down or partitioned and never reply. */
   private rerouteReads(): void {
     for (const pending of [...this.pending.all]) {
       const { request, askedOf } = pending;
-      if (askedOf === '' || isWrite(request)) continue;
+      if (askedOf === '' || (isWrite(request) && !isRepeatable(request))) continue;
       const number = 'key' in request ? this.numberOf(request.key) : request.partition;
       if (number !== undefined && this.routes[number]?.primary !== askedOf) this.route(this.pending.renew(pending));
     }

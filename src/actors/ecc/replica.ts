@@ -12,6 +12,7 @@ import type { GroupJournal } from '../../replication/group-journal.js';
 import { GroupReplica } from '../../replication/group-replica.js';
 import type { GroupPort } from '../../replication/messages.js';
 import type { NodeMemory, Pressure } from '../../replication/node-memory.js';
+import type { Note, Notes } from '../../replication/notes.js';
 import type { TransferPace } from '../../replication/transfer-pace.js';
 import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
@@ -50,6 +51,12 @@ export interface LedPartition {
   nextVersion(tag: number): number;
   /** Returns the index of the last uncommitted change with this tag, or 0 if there is none. */
   uncommittedIndexOf(tag: number): number;
+  /** Returns a number that rises when a key with this tag is created, and is at least the index of its last change. */
+  lastChangeOf(tag: number): number;
+  /** The newest notes, which only `setNote` changes. */
+  readonly notes: Notes;
+  /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
+  setNote(name: string, note: Note | undefined): void;
   readonly memory: PartitionMemory;
 }
 

@@ -2,6 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import type { Finding } from '../../service/waiting/waits.js';
 import { isStorableKey } from '../../store/requests.js';
+import { canBeAtomic, countFallback } from '../exec/atomicity.js';
 import {
   type Command,
   CommandError,
@@ -10,7 +11,7 @@ import {
   toCommand,
   WRONG_TYPE,
 } from '../exec/command.js';
-import { YIELDED } from '../exec/command-call.js';
+import { TooLargeForOneStep, YIELDED } from '../exec/command-call.js';
 import type { Handler } from '../exec/handler.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { runHandler } from '../exec/run-command.js';
@@ -46,9 +47,20 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
     run: async (client, args) => {
       const waitMs = timeoutIn(timeout(args));
       const keys = (waitsFor?.(args) ?? keysAmong(command, args)).filter(isStorableKey);
-      const areTogether = keys.length <= 1 || client.node.service.areTogether(keys);
+      const isAtomic = canBeAtomic(client, keys);
+      // An element that is too large for a cross-partition transaction is popped key by key.
+      const tryAll = async (yields: boolean): Promise<Reply | undefined> => {
+        try {
+          return isAtomic ? await runHandler(client, command, args, yields ? keys : undefined) : undefined;
+        } catch (error) {
+          if (!(error instanceof TooLargeForOneStep) || client.node.service.areTogether(keys)) throw error;
+          countFallback(client, 'keys');
+          return undefined;
+        }
+      };
       const attempt = async (yields: boolean): Promise<Reply> => {
-        if (areTogether) return runHandler(client, command, args, yields ? keys : undefined);
+        const ofAll = await tryAll(yields);
+        if (ofAll !== undefined) return ofAll;
         for (const key of keys) {
           const reply = await runHandler(client, command, withOne(args, key), yields ? [key] : undefined);
           if (reply === YIELDED || !isNothing(reply)) return reply;
@@ -56,9 +68,9 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
         return NO_ARRAY;
       };
       if (client.isExecuting) return attempt(false);
-      // Of those that are together the first that has something, whichever has woken it; unless one of the others is of another type by now.
+      // The first non-empty key is served, whichever key woke the client, unless one of them now has another type.
       const take = async (key: Buffer): Promise<Reply> => {
-        const reply = areTogether ? await runHandler(client, command, args) : undefined;
+        const reply = await tryAll(false);
         return reply === undefined || isWrongType(reply) ? runHandler(client, command, withOne(args, key)) : reply;
       };
       return takeOrWait(client, keys, { waitMs, group, kind: group, attempt, take });

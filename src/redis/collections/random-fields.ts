@@ -8,8 +8,8 @@ import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
 import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { pageIn } from '../../store/hashes/hash-answers.js';
-import type { Keyspace } from '../../store/keyspace.js';
 import { CommandError, wrongType } from '../exec/command.js';
+import type { CommandContext } from '../exec/handler.js';
 
 /**
  * The approximate size of a bucket. If the draws would read as much as the whole collection, it is read once instead.
@@ -20,29 +20,32 @@ const MOST_DRAWS = 64;
 /** The overhead of a field in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 16;
 
-const below = (count: number): number => Math.floor(Math.random() * count);
+/** A command that runs again must make the same choices, so they come from its context. */
+export const below = ({ random }: CommandContext, count: number): number => Math.floor(random() * count);
 
 /**
  * Works like `randomFields` with a positive count, also for a collection too large to read in one request. In that case
  * it scans from a random position: the scan order follows the hash of the names, so any stretch of it is a fair sample.
  */
 export function* distinctRandomFields(
-  keyspace: Keyspace,
+  context: CommandContext,
   key: Uint8Array,
   of: 'hash' | 'set',
   count: number,
 ): Paced<readonly Field[]> {
-  const { fieldCount = 0, valueBytes } = keyspace.ask({ type: 'inspect', key });
-  if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes)
-    return yield* randomFields(keyspace, key, of, count);
+  const { fieldCount = 0, valueBytes } = context.keyspace.ask({ type: 'inspect', key });
+  if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes) return yield* randomFields(context, key, of, count);
   const wanted = Math.min(count, fieldCount);
   const picked = new Map<string, Field>();
-  let [from, wraps] = [below(SCAN_END), 0];
+  let [from, wraps] = [below(context, SCAN_END), 0];
   do {
     const limit = Math.min(Math.max(1, wanted - picked.size), LIMITS.maxScanPage);
-    const { next, fields } = pageIn(keyspace.ask({ type: 'get', key, hash: { type: 'page', from, limit, of } }).value);
+    const { next, fields } = pageIn(
+      context.keyspace.ask({ type: 'get', key, hash: { type: 'page', from, limit, of } }).value,
+    );
     const fresh = fields.filter(({ name }) => !picked.has(toLatin1(name)));
-    for (const field of yield* pickedAmong(fresh, wanted - picked.size)) picked.set(toLatin1(field.name), field);
+    for (const field of yield* pickedAmong(context, fresh, wanted - picked.size))
+      picked.set(toLatin1(field.name), field);
     if (next === 0) wraps++;
     from = next;
     yield;
@@ -55,34 +58,38 @@ export function* distinctRandomFields(
  *   possibly with repeats.
  */
 export function* randomFields(
-  keyspace: Keyspace,
+  context: CommandContext,
   key: Uint8Array,
   of: 'hash' | 'set',
   count: number,
 ): Paced<readonly Field[]> {
-  const { found, fieldCount, valueBytes, of: held = 'hash' } = keyspace.ask({ type: 'inspect', key });
+  const { found, fieldCount, valueBytes, of: held = 'hash' } = context.keyspace.ask({ type: 'inspect', key });
   if (!found) return [];
   if (fieldCount === undefined || held !== of) throw wrongType();
   const wanted = Math.abs(count);
   if (wanted * DRAW_BYTES < valueBytes && 2 * wanted < fieldCount) {
     const drawn = new Map<string | number, Field>();
     for (let draw = 0; drawn.size < wanted && draw < wanted * MOST_DRAWS; draw++) {
-      const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'some', at: below(SCAN_END), of } });
+      const { value } = context.keyspace.ask({
+        type: 'get',
+        key,
+        hash: { type: 'some', at: below(context, SCAN_END), of },
+      });
       const fields = fieldsIn(value ?? EMPTY_BYTES);
-      const field = fields[below(fields.length)];
+      const field = fields[below(context, fields.length)];
       if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
     }
     if (drawn.size === wanted) return [...drawn.values()];
   }
-  const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'all', of } });
-  return yield* pickedAmong(yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
+  const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all', of } });
+  return yield* pickedAmong(context, yield* mapPaced(eachFieldIn(value ?? EMPTY_BYTES), (field) => field), count);
 }
 
 /** Works like `randomFields` on an array of all fields, which it reorders (Fisher-Yates). */
-export function* pickedAmong(fields: Field[], count: number): Paced<readonly Field[]> {
+export function* pickedAmong(context: CommandContext, fields: Field[], count: number): Paced<readonly Field[]> {
   const picked: Field[] = [];
   for (let bytes = 0; picked.length < Math.abs(count);) {
-    const index = below(fields.length);
+    const index = below(context, fields.length);
     const field = fields[index];
     if (field === undefined) break;
     if (picked.push(field) % ITEMS_A_PIECE === 0) yield;

@@ -64,19 +64,19 @@ export function* readAll(keyspace: Keyspace, key: Uint8Array): Paced<Uint8Array[
   return yield* mapPaced(membersIn(value), (member) => member);
 }
 
-function* sample(keyspace: Keyspace, key: Uint8Array, count: number): Paced<Uint8Array[]> {
-  return (yield* randomFields(keyspace, key, 'set', count)).map(({ name }) => name);
+function* sample(context: CommandContext, key: Uint8Array, count: number): Paced<Uint8Array[]> {
+  return (yield* randomFields(context, key, 'set', count)).map(({ name }) => name);
 }
 
 function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   if (args.length > 2) throw syntaxError();
   const key = arg(args, 0);
-  if (args.length < 2) return (yield* sample(context.keyspace, key, 1))[0] ?? null;
+  if (args.length < 2) return (yield* sample(context, key, 1))[0] ?? null;
   const count = int64(arg(args, 1));
   if (count < -MAX_INT64) {
     throw new CommandError(`ERR value is out of range, value must between ${-MAX_INT64} and ${MAX_INT64}`);
   }
-  return yield* sample(context.keyspace, key, Number(count));
+  return yield* sample(context, key, Number(count));
 }
 
 function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
@@ -85,7 +85,7 @@ function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const count = args.length < 2 ? undefined : positive(arg(args, 1));
   const { fieldCount = 0 } = context.keyspace.ask({ type: 'inspect', key });
   const granted = count === undefined ? 1 : context.quota.grant(Math.min(count, fieldCount));
-  const gone = (yield* distinctRandomFields(context.keyspace, key, 'set', granted)).map(({ name }) => name);
+  const gone = (yield* distinctRandomFields(context, key, 'set', granted)).map(({ name }) => name);
   if (gone.length > 0) remove(context, 'spop', key, gone);
   return count === undefined ? (gone[0] ?? null) : setOf(gone);
 }

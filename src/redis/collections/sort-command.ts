@@ -9,6 +9,10 @@ import { databaseOf, keyIn } from '../../store/databases.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { List } from '../../types/list.js';
 import { SortedSet } from '../../types/sorted-set.js';
+import { listedKeyBuilder } from '../commands/script-commands.js';
+import { executeAtomically } from '../exec/atomic-commands.js';
+import { countFallback, spansPartitions } from '../exec/atomicity.js';
+import { replyIn } from '../exec/command-call.js';
 import {
   arg,
   type Command,
@@ -22,10 +26,11 @@ import {
   word,
   wrongType,
 } from '../exec/command.js';
-import { clearDestination, type CommandContext } from '../exec/handler.js';
+import { clearDestination, type CommandContext, type Handler } from '../exec/handler.js';
 import { runHandler } from '../exec/run-command.js';
 import { scatterGather } from '../exec/scatter-gather.js';
-import type { Reply } from '../resp/replies.js';
+import { isError, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 import { fieldValues } from './field-reads.js';
 import { readAll } from './set-commands.js';
 
@@ -181,12 +186,31 @@ function sorting(
     keys: ONE_KEY,
     handler,
     buildsKeys: readsOthers,
-    run: async (client, args): Promise<Reply> =>
-      readsOthers(args)
-        ? client.requests.alone((ask) => scatterGather(ask, handler, args, client.protocol))
-        : runHandler(client, command, args),
+    run: (client, args) =>
+      readsOthers(args) ? sortByOthers(client, command, args, handler) : runHandler(client, command, args),
   });
   return command;
+}
+
+/** Runs a SORT with BY or GET, whose keys are known only as it runs, like a script. */
+function sortByOthers(
+  client: RedisClient,
+  command: Command,
+  args: readonly Buffer[],
+  handler: Handler,
+): Promise<Reply> {
+  return client.requests.alone(async (ask) => {
+    const { keys, words, readsOnly } = listedKeyBuilder(client, { command, args });
+    if (spansPartitions(client) && keys.length > 0) {
+      const replies = await executeAtomically(client, ask, keys, { watched: [], commands: [words], readsOnly });
+      const reply = Array.isArray(replies) ? replyIn(replies) : undefined;
+      // A failed SORT has no effect, and the cause may be a limit that only scripts have.
+      if (reply !== undefined && !isError(reply)) return reply;
+    }
+    const reply = await scatterGather(ask, handler, args, client.protocol);
+    countFallback(client, 'gather');
+    return reply;
+  });
 }
 
 function sortOnly(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
@@ -200,9 +224,7 @@ export const SORT_COMMANDS: readonly Command[] = [
     flags: ['write', 'denyoom', 'movablekeys'],
     since: '1.0.0',
     usage: `${USAGE} [STORE destination]`,
-    summary:
-      'Sorts the elements of a list, set or sorted set numerically or lexicographically. With BY or GET ' +
-      'patterns it is not atomic',
+    summary: 'Sorts the elements of a list, set or sorted set numerically or lexicographically',
     findKeys: targetKeyIndex,
   }),
   sorting(

@@ -27,6 +27,7 @@ import { doubleText, parseDouble } from '../resp/doubles.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
 import { countingElements, fieldValues } from './field-reads.js';
+import { below } from './random-fields.js';
 import { scanning } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -206,22 +207,21 @@ export function* popFromAnySortedSet(context: CommandContext, args: readonly Buf
   return [popped.name, popped.taken.map(({ member, score }) => [member, scoreReply(score)])];
 }
 
-function* random({ keyspace }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const query = args.length === 1 ? undefined : randomCount(args, 'withscores');
-  const set = SortedSet.open(keyspace, arg(args, 0));
-  if (query === undefined) return set.at(anyPlace(set.count))?.member ?? null;
+  const set = SortedSet.open(context.keyspace, arg(args, 0));
+  if (query === undefined) return set.at(below(context, set.count))?.member ?? null;
   const { count, withValues } = query;
-  const found = count < 0 ? yield* withRepeats(set, -count) : yield* membersAt(set, places(set.count, count));
+  const found =
+    count < 0 ? yield* withRepeats(context, set, -count) : yield* membersAt(set, places(context, set.count, count));
   return withValues ? scoredReply(found) : found.map(({ member }) => member);
 }
 
-const anyPlace = (count: number): number => Math.floor(Math.random() * count);
-
 /** Picks `count` distinct ranks with Floyd's algorithm. */
-function places(of: number, count: number): Iterable<number> {
+function places(context: CommandContext, of: number, count: number): Iterable<number> {
   const chosen = new Set<number>();
   for (let last = Math.max(0, of - count); last < of; last++) {
-    const place = anyPlace(last + 1);
+    const place = below(context, last + 1);
     chosen.add(chosen.has(place) ? last : place);
   }
   return chosen;
@@ -239,11 +239,11 @@ function* membersAt(set: SortedSet, chosen: Iterable<number>): Paced<ScoredMembe
 /** The overhead of a member in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 32;
 
-function* withRepeats(set: SortedSet, count: number): Paced<ScoredMember[]> {
+function* withRepeats(context: CommandContext, set: SortedSet, count: number): Paced<ScoredMember[]> {
   const members: ScoredMember[] = [];
   let bytes = 0;
   while (members.length < count && set.count > 0) {
-    const one = set.at(anyPlace(set.count));
+    const one = set.at(below(context, set.count));
     if (one === undefined) break;
     if (members.push(one) % ITEMS_A_PIECE === 0) yield;
     bytes += one.member.length + REPLY_BYTES;

@@ -83,13 +83,13 @@ function randomQuery(args: readonly Buffer[]): readonly [count: number, toReply:
 
 function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const [count, toReply] = randomQuery(args);
-  return toReply(yield* randomFields(context.keyspace, arg(args, 0), 'hash', count));
+  return toReply(yield* randomFields(context, arg(args, 0), 'hash', count));
 }
 
-const randomOfAll: Handler = ({ keyspace }, args) => {
+const randomOfAll: Handler = (context, args) => {
   const [count, toReply] = randomQuery(args);
-  const { value } = keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'all' } });
-  return toReply(finished(pickedAmong(decodeFields(value ?? EMPTY_BYTES), count)));
+  const { value } = context.keyspace.ask({ type: 'get', key: arg(args, 0), hash: { type: 'all' } });
+  return toReply(finished(pickedAmong(context, decodeFields(value ?? EMPTY_BYTES), count)));
 };
 
 const ROWS: readonly CommandRow[] = [

@@ -17,6 +17,7 @@ import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, type Condition, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
 import { putCollection } from '../collections/put-collection.js';
 import { executeAtomically } from '../exec/atomic-commands.js';
+import { canBeAtomic, countFallback } from '../exec/atomicity.js';
 import {
   arg,
   type Command,
@@ -152,12 +153,13 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
   }
   const keys = [from, to];
   return client.requests.alone(async (ask) => {
-    if (service.areTogether(keys)) {
+    if (canBeAtomic(client, keys)) {
       const list = { watched: [], commands: [[Buffer.from(command), ...args]], readsOnly: false };
       const answer = await executeAtomically(client, ask, keys, list);
       if (typeof answer === 'object')
         return { type: 'written', bytes: 'refused' in answer ? answer.refused : answer[0]! };
     }
+    countFallback(client, 'rename');
     return transfer.toReply(await inSteps(ask, transfer));
   });
 }
@@ -256,7 +258,7 @@ const ROWS: readonly Row[] = [
     flags: ['write'],
     since: '1.0.0',
     usage: 'key newkey',
-    summary: 'Renames a key, overwriting the target; atomic within one hash slot, except for strings above 1 MiB',
+    summary: 'Renames a key, overwriting the target; atomic up to 1 MiB, and for any collection within one hash slot',
     transfer: rename(true),
   },
   {
@@ -283,7 +285,7 @@ const ROWS: readonly Row[] = [
     flags: ['write', 'fast'],
     since: '1.0.0',
     usage: 'key db',
-    summary: 'Moves a key to another database, unless it exists there; atomic among databases 0 to 7',
+    summary: 'Moves a key to another database, unless it exists there',
     keys: ONE_KEY,
     transfer: move,
   },

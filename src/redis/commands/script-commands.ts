@@ -11,6 +11,7 @@ import type { Ask } from '../../service/ask.js';
 import { nameOf } from '../../store/databases.js';
 import { isStorableKey, type Script } from '../../store/requests.js';
 import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
+import { canBeAtomic } from '../exec/atomicity.js';
 import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from '../exec/command.js';
 import { runBatched } from '../exec/command-batch.js';
 import { keysAmong } from '../exec/key-arguments.js';
@@ -199,7 +200,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   };
   const key = keys[0] ?? runWithoutKeys(scripts.engine, scriptWith(text));
   if (!(key instanceof Uint8Array)) return withLists(call, text, key.encodedReply, ask);
-  if (!service.areTogether(keys)) throw crossSlot(owners);
+  if (!canBeAtomic(client, keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
   const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
     const { encodedReply } = await askWithRetries(askNow, named, whole, possibleRetries(service));
@@ -352,7 +353,7 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
     flags: FLAGS,
     since: '2.6.0',
     usage: `script ${USAGE}`,
-    summary: 'Runs a Lua script atomically on the keys of one hash slot, both declared and computed ones',
+    summary: 'Runs a Lua script atomically on declared and computed keys',
     run: evaluate(false),
   },
   {

@@ -27,8 +27,11 @@ import {
   word,
   wrongType,
 } from '../exec/command.js';
+import type { RequestSender } from '../exec/direct-command.js';
 import type { CommandContext, Handler } from '../exec/handler.js';
+import { runMultiKey } from '../exec/multi-key-command.js';
 import { forEachKey } from '../exec/multi-key.js';
+import { runHandler } from '../exec/run-command.js';
 import { OK, releaseRedisReply, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 
@@ -185,9 +188,9 @@ const getMany: Handler = ({ keyspace }, keys) =>
   keys.map((key) => unlessWrongType(() => keyspace.ask({ type: 'get', key }).value));
 
 /** Reads a string. Returns null if the key does not exist or holds a collection. */
-async function stringOf(client: RedisClient, key: Buffer): Promise<ReturnType<typeof valueOf>> {
+async function stringOf(sender: RequestSender, key: Buffer): Promise<ReturnType<typeof valueOf>> {
   try {
-    return valueOf(await client.requests.execute({ type: 'get', key, pin: true }));
+    return valueOf(await sender.execute({ type: 'get', key, pin: true }));
   } catch (error) {
     if (asDcacheError(error).code === 'WRONG_TYPE') return null;
     throw error;
@@ -195,13 +198,13 @@ async function stringOf(client: RedisClient, key: Buffer): Promise<ReturnType<ty
 }
 
 /**
- * Runs a lone MGET, which pins large values. The total reply size is bounded, since a request of a few MB can name a large value a million times.
+ * Runs MGET key by key, which pins large values. The total reply size is bounded, since a request of a few MB can name a large value a million times.
  */
-function mget(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
+function getEach(sender: RequestSender, keys: readonly Buffer[]): Promise<Reply> {
   const most = LIMITS.maxRedisValuesReplyBytes;
   let bytes = 0;
   const getOne = async (key: Buffer): Promise<ReturnType<typeof valueOf>> => {
-    const value = bytes > most ? null : await stringOf(client, key);
+    const value = bytes > most ? null : await stringOf(sender, key);
     if (value !== null) bytes += value instanceof Uint8Array ? value.length : value.value.bytes;
     if (bytes <= most) return value;
     releaseRedisReply(value);
@@ -229,7 +232,7 @@ function setAllWhereMissing(context: CommandContext, args: readonly Buffer[]): R
   return 1;
 }
 
-/** Implements MSETNX. It is atomic, so its keys must be in the same hash slot. */
+/** Runs MSETNX during an upgrade, by a request that older nodes know. Its keys must be in the same hash slot. */
 async function setAllIfAbsent(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
   const requests = setsOf('msetnx', args);
   const keys = requests.map(({ key }) => key);
@@ -240,6 +243,32 @@ async function setAllIfAbsent(client: RedisClient, args: readonly Buffer[]): Pro
   const answer = await client.requests.alone((askNow) => askNow(transaction));
   return answer.type === 'transaction' && answer.replies !== null ? 1 : 0;
 }
+
+const MGET: Command = toCommand('string', {
+  name: 'mget',
+  arity: -2,
+  flags: READ,
+  keys: ALL_KEYS,
+  since: '1.0.0',
+  usage: 'key [key ...]',
+  summary: 'Returns the values of several keys',
+  run: (client, keys) => runMultiKey(client, MGET, keys, (sender) => getEach(sender, keys)),
+  isDirect: true,
+  handler: getMany,
+});
+
+const MSETNX: Command = toCommand('string', {
+  name: 'msetnx',
+  arity: -3,
+  flags: WRITE,
+  keys: [1, -1, 2],
+  since: '1.0.1',
+  usage: 'key value [key value ...]',
+  summary: 'Sets several keys if none of them exists',
+  run: (client, args) =>
+    client.node.service.features.crossPartition ? runHandler(client, MSETNX, args) : setAllIfAbsent(client, args),
+  handler: setAllWhereMissing,
+});
 
 const ROWS: readonly CommandRow[] = [
   {
@@ -327,18 +356,7 @@ const ROWS: readonly CommandRow[] = [
     isDirect: true,
     handler: getEx,
   },
-  {
-    name: 'mget',
-    arity: -2,
-    flags: READ,
-    keys: ALL_KEYS,
-    since: '1.0.0',
-    usage: 'key [key ...]',
-    summary: 'Returns the values of several keys; not atomic across keys',
-    run: mget,
-    isDirect: true,
-    handler: getMany,
-  },
+  MGET,
   {
     name: 'mset',
     arity: -3,
@@ -346,24 +364,14 @@ const ROWS: readonly CommandRow[] = [
     keys: [1, -1, 2],
     since: '1.0.1',
     usage: 'key value [key value ...]',
-    summary: 'Sets several keys; not atomic across keys',
+    summary: 'Sets several keys',
     isDirect: true,
     handler: ({ keyspace }, args) => {
       for (const request of setsOf('mset', args)) keyspace.ask(request);
       return OK;
     },
   },
-  {
-    name: 'msetnx',
-    arity: -3,
-    flags: WRITE,
-    keys: [1, -1, 2],
-    since: '1.0.1',
-    usage: 'key value [key value ...]',
-    summary: 'Sets several keys atomically if none of them exists; in ecc mode they must share a hash slot',
-    run: setAllIfAbsent,
-    handler: setAllWhereMissing,
-  },
+  MSETNX,
   {
     name: 'incr',
     arity: 2,

@@ -77,9 +77,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     group: 'transactions',
     since: '1.2.0',
     usage: '',
-    summary:
-      'Runs the queued commands: atomically if all keys share a hash slot, or in raft mode; otherwise in ' +
-      'order, without isolation',
+    summary: 'Runs the queued commands atomically, unless a watched key has changed',
     isBarrier: true,
     run: async (client) => {
       client.isExecuting = true;

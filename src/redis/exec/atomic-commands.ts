@@ -15,7 +15,7 @@ interface Commands extends Omit<CommandList, 'protocol'> {
 
 /**
  * @param ask Sends the request, once the commands have passed the connection's ordering.
- * @param keys All keys that the commands name or that are watched: at least one, and all in the same hash slot.
+ * @param keys All keys that the commands name or that are watched: at least one.
  */
 export async function executeAtomically(
   { protocol }: Pick<RedisClient, 'protocol'>,

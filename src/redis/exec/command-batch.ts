@@ -21,7 +21,7 @@ import type { AccessKind } from './write-order.js';
 
 /** A command or script that may be batched. */
 export interface BatchedCall {
-  /** At least one key, all in the same hash slot. */
+  /** At least one key. A program whose keys span partitions runs at the primary of the first. */
   readonly keys: readonly Uint8Array[];
   /** Whether it uses only its first key, so that requests for other keys may overtake it. */
   readonly usesOneKey: boolean;
@@ -73,10 +73,13 @@ export function runBatched({ requests, node }: RedisClient, call: BatchedCall): 
   }
   return new Promise((resolve, reject) => {
     const waiting: Waiting = { call, resolve, reject };
+    const isSpanning = !node.service.areTogether(keys);
     const add = (last: Batch): boolean =>
-      last instanceof CallBatch && node.service.areTogether([last.key, first]) && last.add(waiting);
+      last instanceof CallBatch &&
+      ((isSpanning && last.isSpanning) || node.service.areTogether([last.key, first])) &&
+      last.add(waiting);
     if (requests.tryJoin(key, kind, add)) return;
-    const batch = new CallBatch(first, requests);
+    const batch = new CallBatch(first, isSpanning, requests);
     batch.add(waiting);
     // In raft mode the writes behind a program would otherwise wait for a second round trip.
     requests.gather(key, kind, batch, kind !== 'read' && requests.isOneLog);
@@ -91,6 +94,8 @@ function needsBatch({ call: { digest = '', direct } }: Waiting): boolean {
 
 class CallBatch implements Batch {
   readonly key: Uint8Array;
+  /** Whether its first call spans hash slots, so that other such calls can share its two-phase commit. */
+  readonly isSpanning: boolean;
   private readonly requests: Pick<OrderedRequests, 'isOneLog'>;
   private readonly all: Waiting[] = [];
   private bytes = 0;
@@ -100,8 +105,9 @@ class CallBatch implements Batch {
   /** The commands, as long as all are direct. */
   private direct: QueuedCommand[] | undefined = [];
 
-  constructor(key: Uint8Array, requests: Pick<OrderedRequests, 'isOneLog'>) {
+  constructor(key: Uint8Array, isSpanning: boolean, requests: Pick<OrderedRequests, 'isOneLog'>) {
     this.key = key;
+    this.isSpanning = isSpanning;
     this.requests = requests;
   }
 

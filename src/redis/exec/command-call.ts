@@ -13,6 +13,7 @@ import type { Protocol, Reply } from '../resp/replies.js';
 import { type CommandReplies, decodeReplies, encodeCommands, type WatchedKey } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { askCommands } from './atomic-commands.js';
+import { countFallback } from './atomicity.js';
 import { type Command, CommandError, isTimeSliced, type RepeatedElements, usesScatterGather } from './command.js';
 import type { BatchedCall } from './command-batch.js';
 import { runDirect } from './direct-command.js';
@@ -28,7 +29,7 @@ export function removesNamed({ elements, flags }: Command): boolean {
   return elements !== undefined && !flags.includes('denyoom');
 }
 
-class TooLargeForOneStep extends CommandError {
+export class TooLargeForOneStep extends CommandError {
   constructor() {
     const most = LIMITS.maxTransactionBytes;
     super(`ERR the command would read or write more than ${most} bytes atomically; nothing was changed`);
@@ -52,11 +53,11 @@ export class CommandCall implements BatchedCall {
   readonly usesOneKey: boolean;
   readonly kind: AccessKind;
   readonly words: number;
-  readonly direct: QueuedCommand | undefined;
-  private readonly client: RedisClient;
+  direct: QueuedCommand | undefined;
+  protected readonly client: RedisClient;
   private readonly protocol: Protocol;
-  private readonly command: Command;
-  private readonly args: readonly Buffer[];
+  protected readonly command: Command;
+  protected readonly args: readonly Buffer[];
   private readonly yields: readonly Buffer[] | undefined;
   private encoded: Script | undefined;
 
@@ -119,10 +120,10 @@ export class CommandCall implements BatchedCall {
         ask,
         !isSplittable(command, some),
       );
-    const reply =
-      (exceeds(args, LIMITS.maxTransactionBytes + longest) ? undefined : await this.tryAtomically(ask, true)) ??
-      (await runSplit(elements, args, tryStep, largeElements));
-    return reply ?? replyIn('tooLarge');
+    const isTooLarge = exceeds(args, LIMITS.maxTransactionBytes + longest);
+    const reply = isTooLarge ? undefined : await this.tryAtomically(ask, true);
+    if (reply === undefined) countFallback(client, 'elements');
+    return reply ?? (await runSplit(elements, args, tryStep, largeElements)) ?? replyIn('tooLarge');
   }
 
   /** Returns undefined, without any effect, if the command names too many elements for one step or for the free memory. */
@@ -162,14 +163,21 @@ export class CommandCall implements BatchedCall {
     );
     if (replies !== 'tooLarge' || handler === undefined) return this.replyFor(replies);
     const isSlicedRead = readsOnly && isTimeSliced(command) && (await isTooLargeToFetch(ask, keys));
-    if (usesScatterGather(command) && !isSlicedRead) return scatterGather(ask, handler, args, this.protocol);
-    if (inSteps !== undefined && hasSteps()) return inSteps.run(client, ask, args);
+    if (usesScatterGather(command) && !isSlicedRead) {
+      // A read of one collection sees it at a single point in time.
+      if (keys.length > 1) countFallback(client, 'gather');
+      return scatterGather(ask, handler, args, this.protocol);
+    }
+    if (inSteps !== undefined && hasSteps()) {
+      countFallback(client, 'elements');
+      return inSteps.run(client, ask, args);
+    }
     if (!isTimeSliced(command) || !client.node.service.features.timeSlicing) return this.replyFor(replies);
     if (command.delivers !== undefined) return this.deliver(ask);
     return this.replyFor(await this.timeSliced(ask));
   }
 
-  private replyFor(replies: CommandReplies): Reply {
+  protected replyFor(replies: CommandReplies): Reply {
     return replies === 'changed' && this.yields !== undefined ? YIELDED : replyIn(replies);
   }
 

@@ -100,7 +100,9 @@ function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswe
 }
 
 /** Returns whether the first non-empty key has no more elements than there are clients blocked on it. */
-function isReservedForWaiters({ executor, watch }: ListRun, keys: readonly Uint8Array[]): boolean {
+function isReservedForWaiters(run: ListRun, keys: readonly Uint8Array[]): boolean {
+  const { executor } = run;
+  const watch = executor.overlay.remote ?? run.watch;
   if (watch === undefined || keys.every((key) => watch.takersOf(key) === 0)) return false;
   for (const key of keys) {
     const { found, of } = executor.ask({ type: 'inspect', key });

@@ -75,10 +75,10 @@ export function replyFrom({ handler }: Command, args: readonly Buffer[], outcome
   }
 }
 
-type Store = Pick<OrderedRequests, 'execute'>;
+export type RequestSender = Pick<OrderedRequests, 'execute'>;
 
 /** Runs a direct command with any number of keys. With very many it runs in pieces, whose counts are summed. */
-export function runDirect(store: Store, command: Command, args: readonly Buffer[]): Promise<Reply> {
+export function runDirect(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
   const [, lastKey, wordsAKey] = command.keys;
   if (lastKey !== -1 || args.length <= ITEMS_A_PIECE) return runRequests(store, command, args);
   // The handler reports a key that lacks its value.
@@ -86,7 +86,7 @@ export function runDirect(store: Store, command: Command, args: readonly Buffer[
   return inPieces(store, command, args, wordsAKey);
 }
 
-async function runRequests(store: Store, command: Command, args: readonly Buffer[]): Promise<Reply> {
+async function runRequests(store: RequestSender, command: Command, args: readonly Buffer[]): Promise<Reply> {
   const requests = requestsOf(command, args);
   const execute = (request: KeyRequest): Promise<KvAnswer> => store.execute(request);
   const [first] = requests;
@@ -99,7 +99,12 @@ async function runRequests(store: Store, command: Command, args: readonly Buffer
   );
 }
 
-async function inPieces(store: Store, command: Command, args: readonly Buffer[], wordsAKey: number): Promise<Reply> {
+async function inPieces(
+  store: RequestSender,
+  command: Command,
+  args: readonly Buffer[],
+  wordsAKey: number,
+): Promise<Reply> {
   const pace = new Pace();
   const words = wordsAKey * LIMITS.maxRequestsPerRedisConnection;
   let total: Reply = 0;

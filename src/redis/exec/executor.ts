@@ -85,7 +85,7 @@ const READ_ONLY = 'ERR Write commands are not allowed from read-only scripts.';
 
 export class Executor implements CommandContext, Keyspace, KeyListener {
   readonly keyspace: Keyspace = this;
-  readonly random = Math.random;
+  readonly random: () => number;
   readonly nowMs: number;
   readonly quota: DeliveryQuota;
   readonly indexesGroups: boolean;
@@ -104,6 +104,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.deps = deps;
     this.nowMs = Math.floor(deps.nowMs);
     this.quota = deps.quota;
+    this.random = deps.overlay.remote?.random ?? Math.random;
     this.indexesGroups = deps.indexesGroups;
     this.overlay = deps.overlay;
     this.events = deps.events;
@@ -250,8 +251,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   /**
-   * Checks that a key may be used. A key that a script builds must be in the same hash slot as its declared keys, and is
-   * checked against its user's permissions.
+   * Checks that a key may be used. A key that a script builds is checked against its user's permissions. At the Redis
+   * Cluster port it must also be in the hash slot of the declared keys.
    * @throws CommandError or KeyNeeded
    */
   private requireUsable(key: Uint8Array): void {
@@ -263,7 +264,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
       if (command !== undefined && command.isDirect !== true && mayCreateKeys(command)) checkKey(key);
       return;
     }
-    if (scope !== undefined && mayUseKey(scope, nameOf(key)) && scope.isHere(key)) return;
+    if (scope !== undefined && mayUseKey(scope, nameOf(key)) && scope.isHere(key, scope.isCluster)) return;
     if (this.isDeclared(key)) return;
     const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
     if (scope === undefined) {

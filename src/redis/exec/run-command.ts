@@ -8,12 +8,14 @@ import { isStorableKey, isWrite, requestBytes } from '../../store/requests.js';
 import type { Reply } from '../resp/replies.js';
 import { decodeReplies } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
+import { canBeAtomic } from './atomicity.js';
 import { type Command, crossSlot } from './command.js';
 import { runBatched } from './command-batch.js';
 import { CommandCall, kindOf, removesNamed, replyIn } from './command-call.js';
 import { type Outcome, requestsOf, runDirect } from './direct-command.js';
 import { keysAmong } from './key-arguments.js';
 import { LoneCommand } from './lone-command.js';
+import { isMultiKey, runMultiKey } from './multi-key-command.js';
 import { type InOrder, SMALL_WRITE_BYTES } from './ordered-requests.js';
 import { encodedReplyIn, requestFor } from './program-retries.js';
 import { scatterGather } from './scatter-gather.js';
@@ -39,6 +41,7 @@ export function startCommand(
   const { requests } = client;
   if (command.run !== undefined || args.length > ITEMS_A_PIECE) return runCommand(client, command, args);
   if (command.isDirect === true) {
+    if (isMultiKey(command, args)) return runMultiKey(client, command, args);
     if (mayNeedSplitting(command, args)) return runHandler(client, command, args);
     const all = requestsOf(command, args);
     const request = all[0];
@@ -78,7 +81,7 @@ export function finishInSteps(client: RedisClient, { command, args, protocol }: 
 
 export function runCommand(client: RedisClient, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
   if (command.run !== undefined) return command.run(client, args);
-  if (command.isDirect === true && !mayNeedSplitting(command, args)) return runDirect(client.requests, command, args);
+  if (command.isDirect === true && !mayNeedSplitting(command, args)) return runMultiKey(client, command, args);
   return runHandler(client, command, args);
 }
 
@@ -90,8 +93,8 @@ function mayNeedSplitting({ elements, name }: Command, args: readonly Buffer[]):
 }
 
 /**
- * Runs a command atomically. A read-only command may have keys in different hash slots, which are then read one after
- * another.
+ * Runs a command atomically. Where that needs a common hash slot, a read-only command without one reads its keys one
+ * after another.
  * @param yields The keys from which it must not take elements that other clients are waiting for.
  */
 export function runHandler(
@@ -104,11 +107,11 @@ export function runHandler(
   const { requests, node, protocol } = client;
   const { handler } = command;
   const call = new CommandCall(client, command, args, keys, yields);
-  const areTogether = node.service.areTogether(keys);
+  const isAtomic = canBeAtomic(client, keys);
   // Without keys the handler reports what is wrong with its arguments.
-  if (handler !== undefined && (keys.length === 0 || (call.kind === 'read' && !areTogether))) {
+  if (handler !== undefined && (keys.length === 0 || (call.kind === 'read' && !isAtomic))) {
     return requests.alone((ask) => scatterGather(ask, handler, args, protocol));
   }
-  if (!areTogether) throw crossSlot(node.owners);
+  if (!isAtomic) throw crossSlot(node.owners);
   return runBatched(client, call);
 }

@@ -1,6 +1,6 @@
 /**
- * Executes the commands that MULTI has queued. If all keys are in the same hash slot, the commands and scripts run
- * atomically on the node that owns them. Otherwise they run in order, but not atomically.
+ * Executes the commands and scripts that MULTI has queued atomically. Without WATCH, a transaction that is too large for
+ * that, or that spans hash slots at the Redis Cluster port, runs in order instead.
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -12,6 +12,7 @@ import { isList, isWritten, releaseRedisReply, type Reply } from '../resp/replie
 import type { CommandReplies, WatchedKey } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { executeAtomically } from './atomic-commands.js';
+import { countFallback, spansPartitions } from './atomicity.js';
 import { CommandError, crossSlot, mustBeBarrier } from './command.js';
 import { databaseBehind } from './database-number.js';
 import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
@@ -62,12 +63,13 @@ export async function runTransaction(
   watched: readonly WatchedKey[],
 ): Promise<Reply> {
   if (watched.length === 0) {
+    if (!hasSeveralParts(queued)) return inOrder(client, queued);
     // Many clients send every pipeline as a transaction, however long it is.
     const mayBeAtomic =
-      queued.length <= LIMITS.maxTransactionRequests &&
-      hasSeveralParts(queued) &&
-      queued.every((each) => usesKeys(each) || isOfConnection(each));
-    return (mayBeAtomic ? await tryAtomically(client, queued, watched) : undefined) ?? inOrder(client, queued);
+      queued.length <= LIMITS.maxTransactionRequests && queued.every((each) => usesKeys(each) || isOfConnection(each));
+    const reply = mayBeAtomic ? await tryAtomically(client, queued, watched) : undefined;
+    if (reply === undefined) countFallback(client, 'transaction');
+    return reply ?? inOrder(client, queued);
   }
   // A flush ends the part that the watched keys guard, since it deletes them.
   const guardedEnd = indexOrEnd(queued, writesAllKeys);
@@ -118,7 +120,8 @@ async function tryAtomically(
   const steps = await stepsOf(client, queued);
   if (steps === undefined) return undefined;
   const keys = [...watched.map(({ key }) => key), ...steps.flatMap((step) => step.keys ?? [])];
-  if (keys.length === 0 || !service.areTogether(routingKeys(keys))) return undefined;
+  const areTogether = service.areTogether(routingKeys(keys));
+  if (keys.length === 0 || !(areTogether || spansPartitions(client))) return undefined;
   const sent = steps.filter((step) => step.keys !== undefined);
   const readsOnly = !sent.some((step) => writes(step.queued) || step.listed?.readsOnly === false);
   let outcome: Outcome;
@@ -129,7 +132,7 @@ async function tryAtomically(
       const mayBeLarge =
         service.features.largeElements && calls.some(({ command }) => ['hash', 'set'].includes(command.group));
       const isLarge = mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes));
-      if (!isLarge && calls.every(isDirectCall) && watched.every(({ stamp }) => stamp === undefined)) {
+      if (areTogether && !isLarge && calls.every(isDirectCall) && watched.every(({ stamp }) => stamp === undefined)) {
         const direct = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
         if (direct !== 'tooLarge' || !mayBeLarge) return direct;
       }

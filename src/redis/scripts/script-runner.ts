@@ -20,6 +20,7 @@ import { LuaError, type LuaFunction, LuaTable, type Value } from '../../lua/valu
 import { atomicLimitOf, writesLargeElements } from '../../store/atomic-limit.js';
 import { transactionRefusal, withoutLastDeletes } from '../../store/commands/transaction.js';
 import { nameOf } from '../../store/databases.js';
+import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
 import { TransactionOverlay, type ReadKey } from '../../store/overlay/transaction-overlay.js';
 import { type KeyEvent, type KeyRequest, requestBytes, type Script, type SeenKey } from '../../store/requests.js';
 import {
@@ -132,7 +133,15 @@ export class ScriptRunner implements ScriptEngine {
     this.interpreter.setGlobal('redis', library(machine, functions, REDIS_CONSTANTS));
   }
 
-  begin(read: ReadKey, nowMs: number, isHere: BuiltKeys = () => true, knowsCollections = false): void {
+  begin(
+    read: ReadKey,
+    nowMs: number,
+    isHere: BuiltKeys = () => true,
+    knowsCollections = false,
+    remote?: RemoteKeys,
+  ): void {
+    if (remote !== undefined) this.interpreter.random.seed(Math.floor(remote.random() * 2 ** 32));
+    this.overlay.remote = remote;
     this.nowMs = nowMs;
     this.isHere = isHere;
     this.overlay.begin(read, nowMs, knowsCollections);
@@ -201,7 +210,7 @@ export class ScriptRunner implements ScriptEngine {
     if (error instanceof CommandError) return stopped(error.message);
     if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
     // A defect, which is no reason to end: the same script would end the next node as well.
-    this.log.error(errorFields(error), 'a script failed');
+    if (this.overlay.remote?.isGuessing() !== true) this.log.error(errorFields(error), 'a script failed');
     return stopped('the script hit an internal error of the server');
   }
 
@@ -210,14 +219,20 @@ export class ScriptRunner implements ScriptEngine {
     return Math.min(Math.max(this.overlay.foundKeys, this.longestReply, this.quota.largest), LIMITS.maxLongScriptKeys);
   }
 
-  beginLong({ script, requests }: ScriptedTransaction, read: ReadKey, nowMs: number, isHere?: BuiltKeys): LongScript {
+  beginLong(
+    { script, requests }: ScriptedTransaction,
+    read: ReadKey,
+    nowMs: number,
+    isHere?: BuiltKeys,
+    remote?: RemoteKeys,
+  ): LongScript {
     const { watch } = this;
     const own = new ScriptRunner(this.table, this.log, this.bounds);
     const { overlay } = own;
     own.watch = watch;
     own.clusterVersion = this.clusterVersion;
     own.isLong = true;
-    own.begin(read, nowMs, isHere, true);
+    own.begin(read, nowMs, isHere, true, remote);
     own.events = watch?.wantsEvents === true ? [] : undefined;
     overlay.keepLittle();
     let effects: ReturnType<LongScript['effects']> = { unchanged: [], requests: [] };
@@ -241,6 +256,7 @@ export class ScriptRunner implements ScriptEngine {
       void (long.isOvertaken ||= key === undefined || overlay.hasSeen(key));
     const long = {
       isOvertaken: false,
+      hasSeen: (key: Uint8Array) => overlay.hasSeen(key),
       effects: () => effects,
       end: () => unwatch?.(),
       step: () => (watch === undefined ? stopped('this node cannot run time-sliced scripts') : turns.next().value),

@@ -25,6 +25,8 @@ const FAULTS_OF_CLIENTS: ReadonlySet<GrpcStatusName> = new Set([
 
 export class Activity {
   readonly busyKeys: HotKeys;
+  /** The first keys of the transactions that span hash slots. */
+  readonly spanningKeys: HotKeys;
   readonly slowRequests = new SlowRequests();
   private readonly wallMs: () => number;
   private readonly hitCounter;
@@ -41,6 +43,7 @@ export class Activity {
 
   constructor(metrics: Metrics, wallMs: () => number, random: () => number) {
     this.busyKeys = new HotKeys(random);
+    this.spanningKeys = new HotKeys(random);
     this.wallMs = wallMs;
     this.hitCounter = metrics.counter('gets', { result: 'hit' });
     this.missCounter = metrics.counter('gets', { result: 'miss' });
@@ -48,16 +51,18 @@ export class Activity {
 
   /** @param from The client's address. */
   onReply(request: KvRequest, reply: KvReply, ms: number, from: string): void {
-    if (reply.type === 'pinned' || (reply.type === 'get' && reply.value !== null)) {
-      this.hits++;
-      this.allHits++;
-      this.hitCounter.add();
-    } else if (reply.type === 'get') {
-      this.misses++;
-      this.allMisses++;
-      this.missCounter.add();
-    }
+    if (reply.type === 'pinned' || (reply.type === 'get' && reply.value !== null)) this.onGets(1, 0);
+    else if (reply.type === 'get') this.onGets(0, 1);
     this.onAnswered(request, ms, 'OK', from);
+  }
+
+  onGets(hits: number, misses: number): void {
+    this.hits += hits;
+    this.allHits += hits;
+    this.hitCounter.add(hits);
+    this.misses += misses;
+    this.allMisses += misses;
+    this.missCounter.add(misses);
   }
 
   onFailure(request: KvRequest, code: ErrorCode, ms: number, from: string): void {
@@ -74,7 +79,7 @@ export class Activity {
   }
 
   private onAnswered(request: KvRequest, ms: number, code: string, from: string): void {
-    if (isWrite(request)) this.writes++;
+    if (isWrite(request) && !(request.type === 'transaction' && request.script?.readsOnly === true)) this.writes++;
     else this.reads++;
     const bucket = bucketOf(ms);
     this.latencies[bucket] = (this.latencies[bucket] ?? 0) + 1;

@@ -36,6 +36,8 @@ export interface NodeActivity {
   readonly slow: readonly SlowRequest[];
   /** The hot keys of the last complete window. */
   readonly busiest: readonly HotKey[];
+  /** The first keys of the transactions that spanned hash slots in that window. */
+  readonly spanning: readonly HotKey[];
   readonly largest: readonly LargeValue[];
   /** The connected clients, excluding other nodes. */
   readonly clients: readonly ConnectedClients[];
@@ -173,9 +175,9 @@ function together(samples: readonly ActivitySample[]): ActivitySample {
 }
 
 /** Sums the hot keys of several nodes, and returns them hottest first. */
-export function hottestOf(nodes: readonly NodeActivity[]): readonly HotKey[] {
+export function hottestOf(nodes: readonly NodeActivity[], list: 'busiest' | 'spanning' = 'busiest'): readonly HotKey[] {
   const sums = new Map<string, HotKey>();
-  for (const { key, requests } of nodes.flatMap(({ busiest }) => busiest)) {
+  for (const { key, requests } of nodes.flatMap((node) => node[list])) {
     const name = toLatin1(key);
     sums.set(name, { key, requests: requests + (sums.get(name)?.requests ?? 0) });
   }
@@ -199,7 +201,7 @@ export function slowestFirst(nodes: readonly NodeActivity[]): readonly (SlowRequ
  * @param authContext Undefined while the users are not yet known.
  */
 export function visibleTo(authContext: AuthContext | undefined, activity: NodeActivity): NodeActivity {
-  const { slow, busiest, largest } = activity;
+  const { slow, busiest, spanning, largest } = activity;
   const known = new Set(authContext?.visible(slow));
   const visible = <Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] =>
     (authContext?.visible(entries) ?? []).map((entry) => ({ ...entry, key: shownName(entry.key) }));
@@ -207,6 +209,7 @@ export function visibleTo(authContext: AuthContext | undefined, activity: NodeAc
     ...activity,
     slow: slow.map((request) => ({ ...request, key: known.has(request) ? shownName(request.key) : EMPTY_BYTES })),
     busiest: visible(busiest),
+    spanning: visible(spanning),
     largest: visible(largest),
   };
 }

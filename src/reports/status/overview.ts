@@ -44,6 +44,8 @@ export interface Overview {
   /** The timeline of the whole cluster. */
   readonly timeline: Timeline;
   readonly busiest: readonly { readonly key: string; readonly share: number; readonly perSecond: number }[];
+  /** The first keys of frequent cross-partition transactions, which would gain from a hash tag. */
+  readonly spanning: readonly { readonly key: string; readonly perSecond: number }[];
   readonly largest: readonly { readonly key: string; readonly bytes: number }[];
   readonly slow: readonly SlowOverview[];
   readonly clients: readonly ClientOverview[];
@@ -175,6 +177,9 @@ export function overviewOf(
     groups: groupsOf(report.map),
     timeline: timelineOf(momentsOf(activity, SPAN_MS, report.mode === 'raft')),
     busiest: busy,
+    spanning: hottestOf(activity, 'spanning')
+      .slice(0, MOST_ROWS)
+      .map(({ key, requests }) => ({ key: shownKey(key), perSecond: (1000 * requests) / (BUSY_SPANS * SPAN_MS) })),
     largest: largestOf(activity)
       .slice(0, MOST_ROWS)
       .map(({ key, valueBytes }) => ({ key: shownKey(key), bytes: valueBytes })),

@@ -128,7 +128,7 @@ export function withoutLastDeletes(requests: readonly KeyRequest[]): readonly Ke
   return requests.slice(0, requests.findLastIndex((each) => each.type !== 'delete' || each.returnOld === true) + 1);
 }
 
-function decodePart(reader: ByteReader): KeyRequest {
+export function decodePart(reader: ByteReader): KeyRequest {
   const kind = reader.uint8();
   const command = KEY_COMMAND_OF_KIND.get(kind);
   if (command === undefined) throw new MalformedBytes('a transaction is made of requests for keys');

@@ -145,8 +145,11 @@ export class OverlayFields implements ChangedFields {
     return copy;
   }
 
-  /** Returns the changes that bring the stored collection to this state, or that create a new one. */
-  changes(): readonly HashChange[] {
+  /**
+   * Returns the changes that bring the stored collection to this state, or that create a new one.
+   * @param isDeferred Whether the stored collection may be gone when they are applied, and must then stay so.
+   */
+  changes(isDeferred = false): readonly HashChange[] {
     const { of } = this;
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
@@ -155,7 +158,7 @@ export class OverlayFields implements ChangedFields {
       else fields.push({ name, value });
     }
     if (fields.length + names.length === 0) return [];
-    if (this.stored !== undefined && of !== 'hash') return [{ type: 'edit', fields, names, of }];
+    if (this.stored !== undefined && (of !== 'hash' || isDeferred)) return [{ type: 'edit', fields, names, of }];
     // In forms that release 0.2.0 knows. What is new first: a collection without fields ends, and its time to live with it.
     return [
       ...(fields.length > 0 ? [{ type: 'set', fields, of } as const] : []),

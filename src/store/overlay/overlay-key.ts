@@ -26,6 +26,22 @@ import { OverlayFields } from './overlay-fields.js';
 /** Reads the current state of a stored key. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
 
+/**
+ * Describes keys that were read from several partitions. Their owners have decided what has expired, and the overlay's
+ * writes are applied later, so these must not depend on a value that may have expired or been evicted by then.
+ */
+export interface RemoteKeys {
+  /** Gives the same numbers in each run of the programs. */
+  readonly random: () => number;
+  /** Returns whether some read has been answered by a guess, so that a command may see inconsistent data. */
+  isGuessing(): boolean;
+  areTogether(a: Uint8Array, b: Uint8Array): boolean;
+  /** Returns what has been subtracted from the key's expiry time, because its owner's clock differs. */
+  skewOf(key: Uint8Array): number;
+  /** Returns the number of clients that are blocked on the key. */
+  takersOf(key: Uint8Array): number;
+}
+
 /** The command that is running on an overlay. */
 export interface KeyListener {
   onCreated(key: Uint8Array): void;
@@ -63,7 +79,7 @@ export class OverlayKey implements ValueKeys {
    */
   private earlier: KeyRequest[] | undefined;
   private readonly read: ReadKey;
-  private readonly overlay: { readonly listener: KeyListener | undefined };
+  private readonly overlay: { readonly listener: KeyListener | undefined; readonly remote: RemoteKeys | undefined };
 
   /** @param isStoreStill Whether the store stays unchanged for as long as the key is used. */
   constructor(overlay: OverlayKey['overlay'], key: Uint8Array, read: ReadKey, timeMs: number, isStoreStill = true) {
@@ -72,7 +88,11 @@ export class OverlayKey implements ValueKeys {
     this.timeMs = timeMs;
     const found = read({ type: 'inspect', key, opens: true });
     // What is over by now is removed before a transaction looks at it.
-    this.isOver = found.type === 'inspect' && found.found && (found.expiresAtMs ?? Infinity) <= timeMs;
+    this.isOver =
+      overlay.remote === undefined &&
+      found.type === 'inspect' &&
+      found.found &&
+      (found.expiresAtMs ?? Infinity) <= timeMs;
     if (found.type !== 'inspect' || !found.found || this.isOver) {
       this.seen = { key, version: 0, expiresAtMs: null };
       return;
@@ -211,6 +231,7 @@ export class OverlayKey implements ValueKeys {
    * @param short The write itself, if its effect does not depend on when it runs.
    */
   beginWrite(script: number, short?: KeyRequest): void {
+    if (this.overlay.remote !== undefined) return void (this.isWritten = true);
     const isNext = script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array;
     if (isNext) (this.earlier ??= []).push(...this.ownWrites(false));
     this.onlyWrite = isNext || !this.isWritten ? short : undefined;

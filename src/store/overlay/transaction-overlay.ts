@@ -26,7 +26,7 @@ import {
 } from '../requests.js';
 import { type CollectionHost, OverlayCollection } from './overlay-collection.js';
 import { OverlayFields } from './overlay-fields.js';
-import { type KeyListener, OverlayKey, type ReadKey } from './overlay-key.js';
+import { type KeyListener, OverlayKey, type ReadKey, type RemoteKeys } from './overlay-key.js';
 
 export type { KeyListener, ReadKey };
 
@@ -41,6 +41,8 @@ export class TransactionOverlay implements CollectionHost {
   /** See `CollectionFields`. */
   allowsCompactTrees = false;
   allowsLargeElements = false;
+  /** Set for a cross-partition transaction. */
+  remote: RemoteKeys | undefined;
   /** The collections that the running command has changed. */
   private unsaved: OverlayCollection[] = [];
   private keys = new Map<string, OverlayKey>();
@@ -147,7 +149,8 @@ export class TransactionOverlay implements CollectionHost {
   /** Returns whether the key is still as a client saw it, taking the overlay's changes into account. */
   isUnchanged({ key, version, expiresAtMs }: SeenKey): boolean {
     const { seen, hasChanged } = this.keyOf(key);
-    return !hasChanged && seen.version === version && seen.expiresAtMs === expiresAtMs;
+    const ownersExpiry = seen.expiresAtMs === null ? null : seen.expiresAtMs + (this.remote?.skewOf(key) ?? 0);
+    return !hasChanged && seen.version === version && ownersExpiry === expiresAtMs;
   }
 
   /**
@@ -173,7 +176,8 @@ export class TransactionOverlay implements CollectionHost {
       if (!key.isWritten) continue;
       const { fields, seen } = key;
       if (fields?.stored !== undefined) {
-        for (const change of fields.changes()) edits.push({ type: 'change-hash', key: fields.stored.key, change });
+        for (const change of fields.changes(this.remote !== undefined))
+          edits.push({ type: 'change-hash', key: fields.stored.key, change });
       }
       (key.content === undefined ? deletes : last).push(
         ...key.lastWrites(seen.version === 0 && this.renames.length === 0),
@@ -206,7 +210,8 @@ export class TransactionOverlay implements CollectionHost {
   }
 
   private staysAbsent(key: Uint8Array): boolean {
-    if (this.absent === undefined || this.keys.size === 0 || !isStorableKey(key)) return false;
+    if (this.absent === undefined || this.remote !== undefined || this.keys.size === 0 || !isStorableKey(key))
+      return false;
     const name = toLatin1(key);
     const found = this.keys.has(name) ? undefined : this.read({ type: 'inspect', key });
     if (found?.type !== 'inspect' || found.found) return false;
@@ -285,7 +290,7 @@ export class TransactionOverlay implements CollectionHost {
     let { fields } = from;
     if (fields === undefined) return wrongType(undefined);
     const { of, stored } = fields;
-    if (stored !== undefined && this.knowsCollections) {
+    if (stored !== undefined && this.knowsCollections && this.remote?.areTogether(from.seen.key, key) !== false) {
       this.renames.push({ type: 'change-hash', key, change: { type: 'rename', from: from.seen.key, of } });
     } else if (stored !== undefined) {
       from.checkSize();

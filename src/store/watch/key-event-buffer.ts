@@ -128,7 +128,8 @@ export class KeyEventBuffer {
     if (isOwn) for (const event of events) this.watch.tell(event);
   }
 
-  private onChanged(key: Uint8Array): void {
+  /** Notifies the key's watchers and invalidates its copies. */
+  onChanged(key: Uint8Array): void {
     const recalls = this.watch.onChanged(key);
     this.copies?.onChanged(key, recalls);
   }

@@ -1,5 +1,6 @@
 /** Tests segment rebuilds on an acting primary with RS(2,2). The other nodes of its group are fakes. */
 import { RebuildScheduler } from '../../../src/actors/recovery/rebuild-scheduler.js';
+import { Notes } from '../../../src/replication/notes.js';
 import { unlimitedMemory } from '../../support/unlimited-memory.js';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { DegradedReads } from '../../../src/actors/recovery/degraded-reads.js';
@@ -86,7 +87,13 @@ function filled(position: number): SegmentStore {
 }
 
 function newReads(cacheBytes?: number): DegradedReads {
-  const state = { store: storeOf(0).partition, log: new PartitionLog(0, 0), appliedIndex: 0, header: EMPTY_HEADER };
+  const state = {
+    store: storeOf(0).partition,
+    log: new PartitionLog(0, 0),
+    appliedIndex: 0,
+    header: EMPTY_HEADER,
+    notes: new Notes(),
+  };
   const memory = unlimitedMemory();
   questions = new ShardFetcher({
     group: 0,

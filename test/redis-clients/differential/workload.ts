@@ -24,7 +24,7 @@ export class Workload {
   readonly setup: readonly Words[];
   private readonly random: Prng;
   private readonly families: readonly Family[];
-  /** Keys share a hash slot through this tag or through their database, so that no command is refused with CROSSSLOT. */
+  /** Keys share a hash slot through this tag or through their database. In the other seeds they span partitions. */
   private readonly tag: string;
   /** Long members spread a collection over many pages. */
   private readonly padding: string;
@@ -35,7 +35,7 @@ export class Workload {
   constructor(seed: number) {
     this.random = new Prng(seed);
     const database = this.pick([0, 0, 1, 9]);
-    this.tag = database === 9 ? '' : `{${seed}}`;
+    this.tag = database === 9 || seed % 12 < 7 ? '' : `{${seed}}`;
     this.families = ['key', 'string', TYPES[seed % TYPES.length] ?? 'string', this.pick(TYPES)];
     this.padding = '.'.repeat(this.pick([0, 0, 700]));
     this.members = this.pick([5, 60]);

@@ -141,7 +141,18 @@ describe('several nodes together', () => {
     ...changed,
   });
   const node = (nodeId: string, changed: Partial<NodeActivity>): NodeActivity => {
-    return { nodeId, nowMs: 0, samples: [], slow: [], busiest: [], largest: [], clients: [], events: [], ...changed };
+    return {
+      nodeId,
+      nowMs: 0,
+      samples: [],
+      slow: [],
+      busiest: [],
+      spanning: [],
+      largest: [],
+      clients: [],
+      events: [],
+      ...changed,
+    };
   };
 
   test('add up what they did at the same time', () => {

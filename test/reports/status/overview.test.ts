@@ -32,6 +32,7 @@ const activityOf = (nodeId: string, changed: Partial<ActivitySample> = {}): Node
   samples: [sample(NOW_MS - SPAN_MS), sample(NOW_MS, changed)],
   slow: [],
   busiest: [],
+  spanning: [],
   largest: [],
   clients: [],
   events: [],

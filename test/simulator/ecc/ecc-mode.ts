@@ -364,6 +364,10 @@ export class EccMode implements SimMode, EccCluster {
       const problem = this.problemOf(group) ?? this.unevenZonesOf(group);
       if (problem !== undefined) return `group ${group.id} in epoch ${group.epoch}: ${problem}`;
     }
+    for (const life of this.running) {
+      for (const { name, state } of life.states())
+        for (const id of state.notes.all.keys()) return `I45: ${life.host} keeps transaction ${id} in ${name}`;
+    }
     return this.leftovers();
   }
 

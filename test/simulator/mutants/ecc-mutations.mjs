@@ -6,6 +6,7 @@
  */
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
+import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const ECC_MUTATIONS = [
@@ -543,5 +544,6 @@ export const ECC_MUTATIONS = [
     put: 'old?.run ?? (values.remains.position[1] || values.nextRun())',
   },
   ...NEAR_MUTATIONS,
+  ...TRANSACTION_MUTATIONS,
   ...JOURNAL_MUTATIONS,
 ];

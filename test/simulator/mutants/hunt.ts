@@ -10,7 +10,7 @@ import { isMode } from '../../../src/base/ids.js';
 import { LeaseSimulation } from '../../cluster/lease-simulation.js';
 import { playGroup } from '../../replication/group-play.js';
 import { playHeldUpAck } from '../../replication/held-up-ack.js';
-import { run, type RunReport, runWith } from '../run.js';
+import { type RunReport, runWith } from '../run.js';
 import { Draw } from '../scenario/draw.js';
 import { drawParameters } from '../scenario/parameters.js';
 import { drawRaftParameters } from '../scenario/raft-parameters.js';
@@ -52,9 +52,18 @@ async function noticed(mode: string, seed: number): Promise<string | undefined> 
 
 function runCluster(mode: string, seed: number): Promise<RunReport> {
   if (mode === 'near') return runNear(seed);
+  if (mode === 'transactions') return runTransactions(seed);
   if (mode === 'scripts') return runWith(seed, drawRaftParameters(new Draw(seed), true));
   if (!isMode(mode)) throw new Error(`${mode} is no mode`);
-  return run(seed, mode);
+  const drawn = drawParameters(seed, mode);
+  return runWith(seed, { ...drawn, workload: { ...drawn.workload, transactionClients: 0 } });
+}
+
+/** Runs many transactions and little else. */
+function runTransactions(seed: number): Promise<RunReport> {
+  const drawn = drawParameters(seed, 'ecc');
+  const quiet = { clients: 2, maxOperations: 5, nearReaders: 0, queueWorkers: 0 };
+  return runWith(seed, { ...drawn, workload: { ...drawn.workload, ...quiet, transactionClients: 8 } });
 }
 
 /** Few keys, which are all held, and written seldom enough for their copies to live through mishaps. */
@@ -62,7 +71,14 @@ function runNear(seed: number): Promise<RunReport> {
   const drawn = drawParameters(seed, 'ecc');
   const keys = Math.min(drawn.workload.keys, 12);
   const few = { keys, keyNames: drawn.workload.keyNames.slice(0, keys), maxThinkMs: 60, maxValueBytes: 20 };
-  const workload = { ...drawn.workload, ...few, nearReaders: 2, queueWorkers: 0, hashesPercent: 0 };
+  const workload = {
+    ...drawn.workload,
+    ...few,
+    nearReaders: 2,
+    queueWorkers: 0,
+    hashesPercent: 0,
+    transactionClients: 0,
+  };
   return runWith(seed, { ...drawn, workload, ecc: drawn.ecc && { ...drawn.ecc, clocksStandStill: false } });
 }
 

@@ -19,6 +19,26 @@ const TIMEOUT_MS = 2_000;
 /** Most elements are so large that two of them make a paged list. The others fit its push buffer. */
 const padded = (element: string): Uint8Array => fromLatin1(/[05]$/.test(element) ? element : element.padEnd(600));
 
+function runOn<Result>(thread: SimThread, work: () => Promise<Result>): Promise<Result | undefined> {
+  return new Promise((resolve, reject) => {
+    if (!thread.alive) return resolve(undefined);
+    const forget = thread.whenEnded(() => resolve(undefined));
+    thread.post(() => void work().finally(forget).then(resolve, reject));
+  });
+}
+
+/** Sends a request as a listener of the node does. */
+export async function askLife(life: Life, request: KvRequest): Promise<KvReply | DcacheError> {
+  try {
+    const reply = await runOn(life.dataThread, () => life.execute(request, TIMEOUT_MS, false));
+    if (reply?.type === 'rejected') return new DcacheError(reply.code, reply.message);
+    return reply ?? new DcacheError('OUTCOME_UNKNOWN', 'the process has ended');
+  } catch (error) {
+    if (error instanceof DcacheError && error.code !== 'INTERNAL') return error;
+    throw error;
+  }
+}
+
 export class QueueNode {
   readonly life: Life;
   readonly host: string;
@@ -36,22 +56,11 @@ export class QueueNode {
 
   /** What `work` comes to on the main thread; undefined if the process ends before. */
   run<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
-    return new Promise((resolve, reject) => {
-      if (!this.thread.alive) return resolve(undefined);
-      const forget = this.thread.whenEnded(() => resolve(undefined));
-      this.thread.post(() => void work().finally(forget).then(resolve, reject));
-    });
+    return runOn(this.thread, work);
   }
 
-  async ask(request: KvRequest): Promise<KvReply | DcacheError> {
-    try {
-      const reply = await this.run(() => this.life.execute(request, TIMEOUT_MS, false));
-      if (reply?.type === 'rejected') return new DcacheError(reply.code, reply.message);
-      return reply ?? new DcacheError('OUTCOME_UNKNOWN', 'the process has ended');
-    } catch (error) {
-      if (error instanceof DcacheError && error.code !== 'INTERNAL') return error;
-      throw error;
-    }
+  ask(request: KvRequest): Promise<KvReply | DcacheError> {
+    return askLife(this.life, request);
   }
 
   /** Undefined: it cannot be told now. */

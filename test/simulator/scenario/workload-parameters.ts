@@ -49,6 +49,8 @@ export interface WorkloadParameters {
   readonly queueWorkers: number;
   /** Further clients, who have a near cache (ecc/near-readers.ts); in ecc mode. */
   readonly nearReaders: number;
+  /** Further clients, whose transactions span partitions (transaction-clients.ts); in ecc mode. */
+  readonly transactionClients: number;
   /** How many operations each client asks for, filling apart, until everything is healed. */
   readonly maxOperations: number;
 }
@@ -76,6 +78,7 @@ export function drawWorkload(draw: Draw): WorkloadParameters {
     scriptsPercent: 0,
     queueWorkers: draw.one('workers of a queue', 0, 0, 1, 4),
     nearReaders: draw.one('near readers', 0, 0, 2),
+    transactionClients: draw.one('transaction clients', 0, 0, 0, 4),
     maxOperations: Infinity,
   };
 }

@@ -54,6 +54,7 @@ export class Admission {
    * Returns `now` if the write may execute, an error if it is refused, or its cost if it must wait.
    * @param sinceMs When the write began to wait. It must be answered within `timeoutMs`.
    * @param askedAtMs When the members were first asked for its memory. It may have waited for other things before.
+   * @param extraBytes What is logged with the write. One that only frees memory takes that from the reserve.
    */
   admit(
     request: KeyWrite,
@@ -62,12 +63,14 @@ export class Admission {
     timeoutMs: number,
     nowMs: number,
     askedAtMs = sinceMs,
+    extraBytes = 0,
   ): 'now' | WriteCost | DcacheError {
     const { primary } = this.deps;
     const { memory } = primary;
     if (memory.allowanceBytes === Infinity && memory.pressure === 'none') return 'now';
     if (memory.pressure === 'none') this.reserveUsedBytes = 0;
-    const cost = this.afterReserve(request, costOfWrite(primary.store, request, wallMs));
+    const own = this.afterReserve(request, costOfWrite(primary.store, request, wallMs));
+    const cost = own.bytes === 0 || extraBytes === 0 ? own : { ...own, bytes: own.bytes + extraBytes };
     const { bytes } = cost;
     if (this.hasSpaceFor(cost)) return 'now';
     if (bytes > this.deps.largestWriteBytes()) {

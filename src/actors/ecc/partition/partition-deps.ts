@@ -18,6 +18,7 @@ import type { NearHolds } from './near-holds.js';
 import type { SegmentRebuilder } from '../ports.js';
 import type { ReadConfirmation } from '../read-confirmation.js';
 import type { LedPartition } from '../replica.js';
+import type { TransactionDeps } from '../transactions/transaction-deps.js';
 import type { Decisions } from './decisions.js';
 import type { PartitionClock } from '../../../store/log/log-clock.js';
 
@@ -25,6 +26,7 @@ export interface PartitionServiceDeps {
   readonly position: number;
   readonly primary: LedPartition;
   readonly decisions: Decisions;
+  readonly transactions: TransactionDeps;
   /** Compresses a write's values before they are stored. */
   pack(write: KeyWrite): KeyWrite;
   packValue(key: Uint8Array, value: Uint8Array): Uint8Array | undefined;

@@ -8,6 +8,7 @@ import { removeKeys } from '../../../store/remove-keys.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 import type { LedPartition } from '../replica.js';
+import type { PartitionLocks } from '../transactions/partition-locks.js';
 
 /**
  * The keys that a chunked flush removes per entry. Chunks are used if other members do not support the flush entry, or
@@ -20,10 +21,12 @@ const FLUSH_CLEANING_BYTES = 256 * 1024;
 export class PartitionFlush {
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
+  private readonly locks: PartitionLocks;
   /** The flushes in progress that have already removed keys. */
   private begun: PendingRequest[] = [];
 
-  constructor(deps: PartitionServiceDeps, service: Serving) {
+  constructor(deps: PartitionServiceDeps, service: Serving, locks: PartitionLocks) {
+    this.locks = locks;
     this.deps = deps;
     this.service = service;
   }
@@ -39,6 +42,7 @@ export class PartitionFlush {
     if (this.service.hasEnded) return this.service.giveUp(pending);
     if (!primary.serving || primary.isFull || this.service.isDraining)
       return this.service.wait(pending, () => this.flush(pending));
+    if (this.locks.holdsUp(pending, pending.request)) return;
     if (!this.deps.deletesKeysAtomically() || othersStay(primary, pending))
       return this.flushFrom(pending, FIRST_TAG, 0, 0);
     decisions.forgetMisses();

@@ -18,11 +18,14 @@ import {
 } from '../../../store/scripts.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
+import type { Coordinator } from '../transactions/coordinator.js';
+import type { PartitionLocks } from '../transactions/partition-locks.js';
 import type { KeyedRequest } from './decisions.js';
 import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 
 /** The steps that scripts share with other requests (slow-path.ts). */
 interface Way {
+  readonly locks: PartitionLocks;
   attempt(pending: PendingRequest): void;
   waitToAttempt(pending: PendingRequest): void;
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
@@ -40,17 +43,22 @@ type ScriptedWrite = Extract<KeyWrite, { readonly type: 'transaction' }>;
  */
 const PARTS_BEFORE_WHOLE = 8;
 
+/** A program with more keys is unlikely to need only those of this partition, as `BRPOP` often does. */
+const FEW_KEYS = 8;
+
 const SMALL_EDIT_BYTES = 64 * 1024;
 
 export class PartitionScripts {
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
   private readonly way: Way;
+  private readonly coordinator: Coordinator;
   private readonly long: LongScripts;
   /** The keys that each script needed but that were not available locally. */
   private readonly keysNeeded = new WeakMap<PendingRequest, readonly KeyRequest[]>();
 
-  constructor(deps: PartitionServiceDeps, service: Serving, way: Way) {
+  constructor(deps: PartitionServiceDeps, service: Serving, way: Way, coordinator: Coordinator) {
+    this.coordinator = coordinator;
     this.deps = deps;
     this.service = service;
     this.way = way;
@@ -59,6 +67,24 @@ export class PartitionScripts {
 
   get runsLong(): boolean {
     return this.long.isInProgress;
+  }
+
+  isUsedByLong(key: Uint8Array): boolean {
+    return this.long.hasSeen(key);
+  }
+
+  /** Passes a program to the coordinator, unless it should first be tried within this partition. */
+  tryCoordinate(pending: PendingRequest, request: ScriptedTransaction): boolean {
+    const { key, requests, script } = request;
+    const isLikely = script.readsOnly || requests.length > FEW_KEYS || this.coordinator.hasQueueFor(key);
+    if (requests.length === 1 || !isLikely || requests.every((part) => this.isOwn(part.key))) return false;
+    this.coordinator.submit(pending, request);
+    return true;
+  }
+
+  private isOwn(key: Uint8Array): boolean {
+    const { routes, partition } = this.deps.transactions;
+    return routes.numberOf(key) === partition;
   }
 
   /** Abandons a running script, which has had no effect. */
@@ -92,8 +118,11 @@ export class PartitionScripts {
     const lost = (this.keysNeeded.get(pending) ?? []).filter((part) => decisions.isAboutLost(part));
     if (lost.length > 0) this.service.change(() => lost.forEach((part) => decisions.removeIfOver(part, nowMs)));
     const slot = slotOf(request.key);
-    const isHere: BuiltKeys = (key) => slotOf(key) === slot;
+    const isHere: BuiltKeys = (key, isCluster) =>
+      (!isCluster && this.deps.features().crossPartition) || slotOf(key) === slot;
     const read: ReadKey = (part) => {
+      if (!this.isOwn(part.key) || this.way.locks.blocks(part.key, request.script.readsOnly))
+        throw new KeyNeeded(part.key);
       if (decisions.segmentsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
       return decisions.read(part, nowMs);
     };
@@ -112,7 +141,7 @@ export class PartitionScripts {
       }
     } catch (error) {
       if (!(error instanceof KeyNeeded)) throw error;
-      return this.fetchPart(pending, error.part);
+      return this.isOwn(error.key) ? this.fetchPart(pending, error.part) : this.coordinator.submit(pending, request);
     }
     if (answer === undefined) return this.way.waitToAttempt(pending);
     const { encodedReply, events = [], isStopped, mayUseReserve } = answer;

@@ -5,12 +5,16 @@
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
-import { isWrite, type KeyWrite, type KvReply } from '../../../store/requests.js';
+import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../store/requests.js';
 import type { ScanRequest } from '../../../store/scan/scan-page.js';
-import { isScripted } from '../../../store/scripts.js';
+import { isMessage, isScripted, type ScriptedTransaction } from '../../../store/scripts.js';
 import type { WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { Coordinator } from '../transactions/coordinator.js';
+import { Participant } from '../transactions/participant.js';
+import { PartitionLocks } from '../transactions/partition-locks.js';
+import { Resolver } from '../transactions/resolver.js';
 import { Admission } from './admission.js';
 import { CollectionChecks } from './collection-checks.js';
 import type { KeyedRequest } from './decisions.js';
@@ -25,6 +29,9 @@ export class SlowPath {
   /** The partition's background maintenance. */
   readonly upkeep: PartitionMaintenance;
   readonly flushes: PartitionFlush;
+  readonly locks: PartitionLocks;
+  private readonly resolver: Resolver;
+  private readonly participant: Participant;
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
   private readonly admission: Admission;
@@ -41,8 +48,13 @@ export class SlowPath {
     const { position, primary, repacking, decisions, rebuilder, scheduler, logger, clock, largestWriteBytes } = deps;
     this.deps = deps;
     this.service = service;
-    this.flushes = new PartitionFlush(deps, service);
-    this.scripts = new PartitionScripts(deps, service, this);
+    const locks = (this.locks = new PartitionLocks(deps, this));
+    const resolver = (this.resolver = new Resolver(deps, service, locks));
+    const coordinator = new Coordinator(deps, service, resolver);
+    const { isRunning } = coordinator;
+    this.participant = new Participant({ partition: deps, service, steps: this, locks, resolver, isRunning });
+    this.flushes = new PartitionFlush(deps, service, locks);
+    this.scripts = new PartitionScripts(deps, service, this, coordinator);
     const attemptLater = (pending: PendingRequest): void => scheduler.nextIteration(() => this.attempt(pending));
     const sizes = deps.pieceSizes ?? PIECE_SIZES;
     this.checks = new CollectionChecks(primary, attemptLater);
@@ -84,20 +96,26 @@ export class SlowPath {
     else this.attempt(pending);
   }
 
-  /** Releases the resources of settled requests. */
+  /** Releases the resources of settled requests, and finishes the transactions that they or a failure have left. */
   forgetSettled(): void {
-    if (this.upkeep.mayChange) this.uploads.dropSettled();
+    this.locks.forgetSettled();
+    if (!this.upkeep.mayChange) return;
+    this.uploads.dropSettled();
+    this.resolver.step();
   }
 
   end(): void {
     this.uploads.end();
     this.scripts.end();
+    this.locks.end();
   }
 
   attempt(pending: PendingRequest, hasFetched = false): void {
     const { primary, decisions, clock } = this.deps;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.deps.giveBack(pending);
+    const { request: asked } = pending;
+    if (isScripted(asked) && asked.script.readsOnly && primary.serving && this.tryTransaction(pending, asked)) return;
     const request = this.scripts.withKeysNeeded(pending);
     // What has expired is removed before a scan.
     const mayChange = isWrite(request) || request.type === 'scan';
@@ -108,6 +126,8 @@ export class SlowPath {
     const isHeldUp =
       isWrite(request) && (primary.isFull || this.deps.shortage() !== undefined || this.deps.isDiskStuck?.() === true);
     if (!primary.serving || isHeldUp || (mayChange && this.service.isDraining)) return this.waitToAttempt(pending);
+    if (isScripted(asked) && this.tryTransaction(pending, asked)) return;
+    if (this.locks.holdsUp(pending, request)) return;
     switch (request.type) {
       case 'scan':
         return this.scan(pending, request, hasFetched);
@@ -120,18 +140,34 @@ export class SlowPath {
     }
   }
 
+  /** Returns false unless the request is a cross-partition transaction or one of its messages. */
+  private tryTransaction(pending: PendingRequest, request: ScriptedTransaction): boolean {
+    if (!isMessage(request)) return this.scripts.tryCoordinate(pending, request);
+    this.participant.onMessage(pending, request);
+    return true;
+  }
+
+  /** Returns whether the segments that the request needs are local. If not, it starts again once they are rebuilt. */
+  hasSegments(pending: PendingRequest, request: KvRequest, isChecked = false): boolean {
+    const needed = this.deps.decisions.segmentsNeeded(request, isChecked);
+    if (needed.length === 0) return true;
+    // Earlier ones are kept, because the head of a large value and its fragments must be local at the same time.
+    const all = [...new Set([...(this.fetched.get(pending) ?? []), ...needed])];
+    this.fetched.set(pending, all);
+    this.service.rebuild(pending, all, () => this.attempt(pending));
+    return false;
+  }
+
+  isUsedByLongScript(key: Uint8Array): boolean {
+    return this.scripts.isUsedByLong(key);
+  }
+
   private decide(pending: PendingRequest, request: KeyedRequest): void {
     const { primary, decisions, clock } = this.deps;
     adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
-    const needed = decisions.segmentsNeeded(request, check !== 'none');
-    if (needed.length > 0) {
-      // Those of before are held on to: with a large value's key at hand, its fragments are asked for, and both have to be here at once.
-      const all = [...new Set([...(this.fetched.get(pending) ?? []), ...needed])];
-      this.fetched.set(pending, all);
-      return this.service.rebuild(pending, all, () => this.attempt(pending));
-    }
+    if (!this.hasSegments(pending, request, check !== 'none')) return;
     const { store } = primary;
     const nowMs = clock.timeMs();
     if (isScripted(pending.request)) return this.scripts.run(pending, pending.request, nowMs);
@@ -194,10 +230,18 @@ export class SlowPath {
   }
 
   /** Returns whether there is memory for the write now. If not, the request is parked or has been refused. */
-  admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean {
+  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes = 0): boolean {
     const monotonicMs = this.deps.scheduler.nowMs();
     const askedAtMs = this.askedForMemory.get(pending) ?? monotonicMs;
-    const verdict = this.admission.admit(write, nowMs, sinceOf(pending), pending.timeoutMs, monotonicMs, askedAtMs);
+    const verdict = this.admission.admit(
+      write,
+      nowMs,
+      sinceOf(pending),
+      pending.timeoutMs,
+      monotonicMs,
+      askedAtMs,
+      extraBytes,
+    );
     if (verdict instanceof DcacheError) pending.failed(verdict);
     else if (verdict !== 'now') {
       this.askedForMemory.set(pending, askedAtMs);

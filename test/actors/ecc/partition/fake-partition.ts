@@ -6,8 +6,10 @@ import { seedOfCluster, SipKeyHash } from '../../../../src/store/index/key-hash.
 import type { LocationCommands } from '../../../../src/store/segments/location-commands.js';
 import type { PartitionStore } from '../../../../src/store/segments/partition-store.js';
 import { SegmentStore } from '../../../../src/store/segments/segment-store.js';
+import { type Note, Notes } from '../../../../src/replication/notes.js';
 
 export class FakePartition implements LedPartition {
+  readonly notes = new Notes();
   readonly store: SegmentStore;
   serving = true;
   isAlone = false;
@@ -71,8 +73,17 @@ export class FakePartition implements LedPartition {
     return this.lastIndex + 1;
   }
 
+  setNote(name: string, note: Note | undefined): void {
+    this.notes.apply([name, note]);
+    this.touched.push(0);
+  }
+
+  lastChangeOf(tag: number): number {
+    return Math.max(this.flushedAt, this.uncommitted.get(tag) ?? 0);
+  }
+
   uncommittedIndexOf(tag: number): number {
-    const index = Math.max(this.flushedAt, this.uncommitted.get(tag) ?? 0);
+    const index = this.lastChangeOf(tag);
     return index > this.commitIndex ? index : 0;
   }
 

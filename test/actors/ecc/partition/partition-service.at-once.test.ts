@@ -4,6 +4,8 @@
  */
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
 import { featuresOf } from '../../../../src/compat/features.js';
+import { Notes } from '../../../../src/replication/notes.js';
+import { ONLY_PARTITION } from './served-partition.js';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PartitionService } from '../../../../src/actors/ecc/partition/partition-service.js';
@@ -48,7 +50,13 @@ class Led {
 
   constructor(takesGeneralWay: boolean) {
     const store = new PartitionStore(new SlabPool(), STANDARD_LAYOUT, new SipKeyHash({ low: 1, high: 2 }));
-    const state = (this.state = { store, log: new PartitionLog(), appliedIndex: 0, header: EMPTY_HEADER });
+    const state = (this.state = {
+      store,
+      log: new PartitionLog(),
+      appliedIndex: 0,
+      header: EMPTY_HEADER,
+      notes: new Notes(),
+    });
     const packer = new ValuePacker();
     const primary = (this.primary = new Primary(
       {
@@ -70,6 +78,7 @@ class Led {
       position: 0,
       primary,
       decisions: new Decisions(primary, 1),
+      transactions: ONLY_PARTITION,
       repacking: new Repacking(packer),
       scheduler,
       slices: new Slices(scheduler),

@@ -100,7 +100,7 @@ test('use keys that they build where these lie with the declared ones, and fetch
   const script = served.execute(scripted("return redis.call('GET', KEYS[1] .. ':n')", built));
   const other = served.execute(scripted("return redis.call('GET', 'n')", built));
   served.commit();
-  expect([told(script), told(other)]).toEqual(['undefined', expect.stringMatching(/^-CROSSSLOT /)]);
+  expect([told(script), told(other)]).toEqual(['undefined', '$-1\r\n']);
   expect(served.rebuilds).toHaveLength(1);
   served.giveBackAll();
   served.rebuilds[0]?.resolve();

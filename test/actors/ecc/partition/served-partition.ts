@@ -1,4 +1,6 @@
 /** A fixture with the service of one partition. The test controls the primary's commits and all other dependencies. */
+import type { TransactionDeps } from '../../../../src/actors/ecc/transactions/transaction-deps.js';
+import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
 import { featuresOf } from '../../../../src/compat/features.js';
 import type { PendingRequest } from '../../../../src/actors/data/pending-request.js';
@@ -46,6 +48,14 @@ export interface Tracked {
   readonly pending: PendingRequest;
 }
 
+export const ONLY_PARTITION: TransactionDeps = {
+  partition: 0,
+  epoch: 1,
+  routes: { numberOf: () => 0, send: () => Promise.reject(new Error('there is only one partition')) },
+  metrics: NULL_METRICS,
+  wallMs: () => 0,
+};
+
 export class ServedPartition {
   readonly packer = new ValuePacker();
   readonly primary = new FakePartition(this.packer);
@@ -80,6 +90,7 @@ export class ServedPartition {
       primary,
       decisions: this.decisions,
       logger: NULL_LOGGER,
+      transactions: ONLY_PARTITION,
       repacking: new Repacking(this.packer),
       pack: (write) => write,
       packValue: (_key, value) => this.packer.pack(value, 16_384),

@@ -59,7 +59,7 @@ export class StateChecker {
 
   private compare({ host }: EccLife, { name, position, state, replica }: PartitionSeen): void {
     const place = `${name}@${state.appliedIndex}`;
-    const hash = hashOfPartition(state.store);
+    const hash = [hashOfPartition(state.store), ...[...state.notes.all.keys()].sort()].join(' ');
     const known = this.known.get(place);
     if (known === undefined) this.known.set(place, { host, hash });
     else {

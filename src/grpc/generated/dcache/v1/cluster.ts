@@ -235,6 +235,8 @@ export interface NodeActivityResponse {
   clients: ConnectedClients[];
   /** The recent cluster events as the node observed them, newest first. */
   events: ClusterEvent[];
+  /** The most frequent first keys of recent transactions that span hash slots. */
+  spanning: BusyKey[];
 }
 
 /** The connections that share a protocol, a source machine and a user. */
@@ -2042,7 +2044,17 @@ export const NodeActivityRequest: MessageFns<NodeActivityRequest> = {
 };
 
 function createBaseNodeActivityResponse(): NodeActivityResponse {
-  return { nodeId: "", nowMs: 0, samples: [], slow: [], busiest: [], largest: [], clients: [], events: [] };
+  return {
+    nodeId: "",
+    nowMs: 0,
+    samples: [],
+    slow: [],
+    busiest: [],
+    largest: [],
+    clients: [],
+    events: [],
+    spanning: [],
+  };
 }
 
 export const NodeActivityResponse: MessageFns<NodeActivityResponse> = {
@@ -2070,6 +2082,9 @@ export const NodeActivityResponse: MessageFns<NodeActivityResponse> = {
     }
     for (const v of message.events) {
       ClusterEvent.encode(v!, writer.uint32(66).fork()).join();
+    }
+    for (const v of message.spanning) {
+      BusyKey.encode(v!, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -2149,6 +2164,14 @@ export const NodeActivityResponse: MessageFns<NodeActivityResponse> = {
             }
 
             message.events.push(ClusterEvent.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.spanning.push(BusyKey.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -1,0 +1,274 @@
+/**
+ * Runs one attempt of a cross-partition transaction at the primary of its home partition: it locks and fetches keys until
+ * the programs have all they need, and then commits in two phases (docs/internals/transactions.md).
+ */
+import { assert } from '../../../base/assert.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { Prng } from '../../../base/prng.js';
+import { CLOCK_TOLERANCE_MS } from '../../../store/log/log-clock.js';
+import type { RemoteKeys } from '../../../store/overlay/overlay-key.js';
+import { type KeyEvent, type KeyRequest, requestBytes } from '../../../store/requests.js';
+import {
+  isLongScript,
+  type ScriptAnswer,
+  type ScriptedTransaction,
+  type ScriptEngine,
+} from '../../../store/scripts.js';
+import type { Scheduler } from '../../runtime/scheduler.js';
+import { FetchedKeys } from './fetched-keys.js';
+import { readSnapshot } from './key-snapshots.js';
+import {
+  type LockMode,
+  type Message,
+  NO_EFFECTS,
+  NO_TOKEN,
+  requestWith,
+  type Response,
+  type Token,
+} from './messages.js';
+import { exchange, type PartitionRoutes, tooLarge } from './transaction-deps.js';
+
+/** Signals that the attempt has lost a lock or seen a key change. It has had no effect. */
+export class Conflict extends Error {}
+
+export interface AttemptDeps {
+  readonly id: string;
+  readonly ageMs: number;
+  readonly mode: LockMode;
+  readonly homeKey: Uint8Array;
+  /** Makes random choices the same in each run of the programs. */
+  readonly seed: number;
+  readonly lockTimeoutMs: number;
+  readonly routes: PartitionRoutes;
+  readonly engine: ScriptEngine;
+  readonly scheduler: Scheduler;
+  readonly wallMs: () => number;
+  /** Returns false once a client has been told that its request failed. */
+  readonly isWanted: () => boolean;
+}
+
+/** One partition's part in the attempt. */
+interface Part {
+  /** The key by which its messages are routed. */
+  readonly key: Uint8Array;
+  token: Token;
+  /** How far its clock is ahead of the coordinator's, or 0 within the tolerance. */
+  skewMs: number;
+  /** Whether it may hold locks that the coordinator has to release. */
+  isOpen: boolean;
+  readonly writes: KeyRequest[];
+  readonly events: KeyEvent[];
+  mayUseReserve: boolean;
+}
+
+interface Run {
+  readonly answers: readonly ScriptAnswer[];
+  readonly writes: readonly KeyRequest[];
+}
+
+export class Attempt {
+  private readonly deps: AttemptDeps;
+  private readonly keys = new FetchedKeys();
+  private readonly parts = new Map<number, Part>();
+  private readonly home: Part;
+  private fetchedBytes = 0;
+
+  constructor(deps: AttemptDeps) {
+    this.deps = deps;
+    this.home = this.partOf(deps.homeKey);
+  }
+
+  get hasWrites(): boolean {
+    return [...this.parts.values()].some(isWritten);
+  }
+
+  /** Returns the answers of the programs. If one was stopped, it is the last, and the attempt must not commit. */
+  async execute(requests: readonly ScriptedTransaction[]): Promise<readonly ScriptAnswer[]> {
+    const { keys, deps } = this;
+    for (const request of requests) for (const { key } of request.requests) keys.want(key);
+    await this.fetch();
+    const nowMs = deps.wallMs();
+    const long = requests.find(isLongScript);
+    let run: Run;
+    do {
+      keys.areGuessesRight = true;
+      run = long === undefined ? this.run(requests, nowMs) : await this.runLong(long, nowMs);
+      if (keys.hasMisses) await this.fetch();
+    } while (!(await this.isValid()));
+    const mayUseReserve = run.answers.every((answer) => answer.mayUseReserve);
+    for (const write of run.writes) {
+      const part = this.partOf(write.key);
+      part.writes.push(onOwnersClock(write, part.skewMs));
+      part.mayUseReserve = mayUseReserve;
+    }
+    for (const { events = [] } of run.answers) for (const event of events) this.partOf(event.key).events.push(event);
+    return run.answers;
+  }
+
+  /** Collects the votes of all partitions but a home partition that still has to decide. */
+  async prepare(): Promise<void> {
+    const { home, hasWrites } = this;
+    const { id } = this.deps;
+    const voters = [...this.parts.values()].filter((part) => part !== home || !hasWrites);
+    const votes = voters.map(async (part) => {
+      const { token } = part;
+      if (isWritten(part)) return void (await this.ask(part, { type: 'prepare', id, token, effects: part }));
+      await this.ask(part, { type: 'validate', id, token });
+      part.isOpen = false;
+    });
+    // Read locks end with the vote, so the next primary must not serve the home keys while the decision could still appear.
+    if (isWritten(home) && !voters.every(isWritten))
+      votes.push(this.ask(home, { type: 'prepare', id, token: home.token, effects: NO_EFFECTS }).then(() => undefined));
+    await settleAll(votes);
+  }
+
+  /** Logs the decision. Unless it fails with a `Conflict` or as not done, the transaction may be committed. */
+  async decide(): Promise<void> {
+    const { home } = this;
+    const participants = [...this.parts.values()].filter((part) => part !== home && isWritten(part));
+    await this.ask(home, {
+      type: 'decide',
+      id: this.deps.id,
+      token: home.token,
+      effects: home,
+      participants: participants.map(({ key }) => key),
+    });
+  }
+
+  /** Releases all locks and intents. A partition that misses the message finds out by a query. */
+  async abort(): Promise<void> {
+    const { id, routes, lockTimeoutMs } = this.deps;
+    const open = [...this.parts.values()].filter(({ isOpen }) => isOpen);
+    await Promise.all(
+      open.map(({ key }) => exchange(routes, requestWith({ type: 'abort', id, token: NO_TOKEN }, key), lockTimeoutMs)),
+    );
+  }
+
+  /** Returns whether the last run stands. Before another, other requests are served, even if all partitions are local. */
+  private async isValid(): Promise<boolean> {
+    if (this.keys.areGuessesRight) return true;
+    await this.pause();
+    return false;
+  }
+
+  private async pause(): Promise<void> {
+    await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
+    if (!this.deps.isWanted()) throw new Conflict();
+  }
+
+  private run(requests: readonly ScriptedTransaction[], nowMs: number): Run {
+    const { engine } = this.deps;
+    const answers: ScriptAnswer[] = [];
+    engine.begin(this.keys.read, nowMs, undefined, true, this.remoteKeys());
+    for (const { script, requests: declared } of requests) {
+      const answer = engine.run(script, declared);
+      answers.push(answer);
+      if (answer.isStopped) return { answers, writes: [] };
+    }
+    return { answers, writes: this.keys.areGuessesRight ? engine.changes() : [] };
+  }
+
+  private async runLong(request: ScriptedTransaction, nowMs: number): Promise<Run> {
+    const script = this.deps.engine.beginLong(request, this.keys.read, nowMs, undefined, this.remoteKeys());
+    try {
+      let answer = script.step();
+      for (; answer === undefined; answer = script.step()) await this.pause();
+      return { answers: [answer], writes: answer.isStopped ? [] : script.effects().requests };
+    } finally {
+      script.end();
+    }
+  }
+
+  private remoteKeys(): RemoteKeys {
+    const { routes, seed } = this.deps;
+    const prng = new Prng(seed);
+    return {
+      random: () => prng.uint32() / 2 ** 32,
+      isGuessing: () => this.keys.hasMisses,
+      areTogether: (a, b) => routes.numberOf(a) === routes.numberOf(b),
+      skewOf: (key) => this.parts.get(routes.numberOf(key))?.skewMs ?? 0,
+      takersOf: (key) => this.keys.want(key)?.snapshot.takers ?? 0,
+    };
+  }
+
+  /** Locks and reads what the programs have asked for. The home partition is locked first, where contenders queue. */
+  private async fetch(): Promise<void> {
+    const { home, keys } = this;
+    if (keys.size > LIMITS.maxCrossPartitionKeys) throw tooLarge('read');
+    const readsOf = new Map<Part, KeyRequest[]>();
+    for (const read of keys.takeReads()) {
+      const part = this.partOf(read.key);
+      if (readsOf.get(part)?.push(read) === undefined) readsOf.set(part, [read]);
+    }
+    if (home.token === NO_TOKEN && this.deps.mode !== 'mark') {
+      await this.lock(home, readsOf.get(home) ?? []);
+      readsOf.delete(home);
+    }
+    await settleAll([...readsOf].map(([part, reads]) => this.lock(part, reads)));
+    if (this.fetchedBytes > LIMITS.maxCrossPartitionBytes) throw tooLarge('read');
+  }
+
+  private async lock(part: Part, reads: readonly KeyRequest[]): Promise<void> {
+    const { id, mode, ageMs, homeKey, wallMs } = this.deps;
+    const sentAtMs = wallMs();
+    part.isOpen = true;
+    const { token, body } = await this.ask(part, { type: 'lock', id, token: part.token, mode, ageMs, homeKey }, reads);
+    this.fetchedBytes += body.remaining;
+    const ownerMs = body.varint();
+    const skewMs = ownerMs - Math.min(Math.max(ownerMs, sentAtMs), wallMs());
+    if (part.token === NO_TOKEN && Math.abs(skewMs) > CLOCK_TOLERANCE_MS) part.skewMs = skewMs;
+    part.token = token;
+    for (const read of reads) {
+      if (read.type === 'get') {
+        this.keys.onReply(read, body.lengthAndBytes());
+        continue;
+      }
+      const found = readSnapshot(body);
+      if (found === undefined) continue;
+      const { expiresAtMs } = found;
+      const isExact = expiresAtMs === null || part.skewMs === 0;
+      this.keys.onFound(read.key, isExact ? found : { ...found, expiresAtMs: expiresAtMs - part.skewMs });
+    }
+  }
+
+  /** @throws Conflict or DcacheError unless the partition agrees. */
+  private async ask({ key }: Part, message: Message, reads?: readonly KeyRequest[]): Promise<Response> {
+    const { routes, lockTimeoutMs } = this.deps;
+    const request = requestWith(message, reads?.[0]?.key ?? key, reads);
+    assert(request.requests.length > 0, 'a message names a key');
+    if (requestBytes(request) > LIMITS.maxTransactionBytes || request.requests.length > LIMITS.maxTransactionRequests)
+      throw tooLarge(reads === undefined ? 'write' : 'read');
+    // A write may have to wait for memory.
+    const timeoutMs = request.script.readsOnly ? lockTimeoutMs : LIMITS.defaultRequestTimeoutMs;
+    const response = await exchange(routes, request, timeoutMs);
+    if (response instanceof DcacheError) throw response;
+    if (response.verdict !== 'yes') throw new Conflict();
+    return response;
+  }
+
+  private partOf(key: Uint8Array): Part {
+    const number = this.deps.routes.numberOf(key);
+    let part = this.parts.get(number);
+    if (part === undefined) {
+      part = { key, token: NO_TOKEN, skewMs: 0, isOpen: false, writes: [], events: [], mayUseReserve: false };
+      this.parts.set(number, part);
+    }
+    return part;
+  }
+}
+
+function isWritten({ writes, events }: Part): boolean {
+  return writes.length + events.length > 0;
+}
+
+/** Converts an expiry time, so that a TTL keeps its length on a node whose clock differs. */
+function onOwnersClock(write: KeyRequest, skewMs: number): KeyRequest {
+  if (skewMs === 0 || !('lifetime' in write) || write.lifetime.type !== 'until') return write;
+  return { ...write, lifetime: { type: 'until', atMs: Math.max(1, write.lifetime.atMs + skewMs) } };
+}
+
+/** Rejects only when no message is in flight any more, so that an abort cannot overtake one. */
+async function settleAll(exchanges: readonly Promise<void>[]): Promise<void> {
+  for (const result of await Promise.allSettled(exchanges)) if (result.status === 'rejected') throw result.reason;
+}

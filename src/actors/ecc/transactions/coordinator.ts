@@ -1,0 +1,170 @@
+/**
+ * Coordinates the cross-partition transactions whose first key is in this partition, and retries them until their
+ * deadline. Programs that queue for the same first key share one attempt, and thus its locks and its commit.
+ */
+import { toLatin1 } from '../../../base/bytes.js';
+import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { errorFields } from '../../../base/log.js';
+import { isLongScript, noScripts, type ScriptedTransaction } from '../../../store/scripts.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
+import { Attempt, Conflict } from './attempt.js';
+import type { Resolver } from './resolver.js';
+
+interface Queued {
+  readonly pending: PendingRequest;
+  readonly request: ScriptedTransaction;
+  readonly ageMs: number;
+}
+
+/** The limits of a shared attempt. Its programs may run several times, each time without a pause. */
+const MOST_REQUESTS = 32;
+const MOST_BYTES = 64 * 1024;
+/** An attempt that waits longer for a partition releases its other locks. The time doubles with each attempt. */
+const FIRST_LOCK_TIMEOUT_MS = 1_000;
+/** Each attempt may have a message in flight to every partition, so only this many run at a time. */
+const MOST_ATTEMPTS = 16;
+const BACKOFF_MS = 20;
+/** The failures of a message after which another attempt may succeed. */
+const TRANSIENT: readonly ErrorCode[] = [
+  'NO_LEADER',
+  'UNREACHABLE',
+  'OVERLOADED',
+  'DEADLINE_EXCEEDED',
+  'OUTCOME_UNKNOWN',
+];
+
+/** `separate` means that the programs must run one by one, because one of them may have caused a refusal. */
+type Next = 'done' | 'conflict' | 'unavailable' | 'separate';
+
+export class Coordinator {
+  private readonly deps: PartitionServiceDeps;
+  private readonly service: Serving;
+  private readonly resolver: Resolver;
+  /** The waiting programs by first key in Latin-1. A key is listed while an attempt for it runs. */
+  private readonly queues = new Map<string, Queued[]>();
+  private readonly running = new Set<string>();
+  private lastSerial = 0;
+  private freeSlots = MOST_ATTEMPTS;
+  private readonly waitingForSlot: (() => void)[] = [];
+
+  constructor(deps: PartitionServiceDeps, service: Serving, resolver: Resolver) {
+    this.deps = deps;
+    this.service = service;
+    this.resolver = resolver;
+  }
+
+  readonly isRunning = (id: string): boolean => this.running.has(id);
+
+  hasQueueFor(key: Uint8Array): boolean {
+    return this.queues.size > 0 && this.queues.has(toLatin1(key));
+  }
+
+  submit(pending: PendingRequest, request: ScriptedTransaction): void {
+    const queued = { pending, request, ageMs: this.wallMs() };
+    const name = toLatin1(request.key);
+    if (request.script.readsOnly) void this.complete([queued]);
+    else if (this.queues.get(name)?.push(queued) === undefined) void this.serve(name, [queued]);
+  }
+
+  private readonly wallMs = (): number => Math.floor(this.deps.transactions.wallMs());
+
+  private async serve(name: string, queue: Queued[]): Promise<void> {
+    this.queues.set(name, queue);
+    while (queue.length > 0) await this.complete(queue.splice(0, sharingCount(queue)));
+    this.queues.delete(name);
+  }
+
+  /** Settles the requests, or returns them to the router. Never rejects. */
+  private async complete(all: readonly Queued[]): Promise<void> {
+    const { scheduler, transactions } = this.deps;
+    for (let tries = 0; ; tries++) {
+      if (this.freeSlots-- <= 0) await new Promise<void>((resolve) => this.waitingForSlot.push(resolve));
+      const batch = all.filter(({ pending }) => !pending.settled);
+      const next = await this.attempt(batch, tries);
+      this.freeSlots++;
+      this.waitingForSlot.shift()?.();
+      if (next === 'separate') for (const queued of batch) await this.complete([queued]);
+      if (next === 'separate' || next === 'done') return;
+      transactions.metrics.counter('transactionAborts', { reason: next }).add();
+      await new Promise<void>((resolve) => {
+        if (next === 'conflict') scheduler.nextIteration(resolve);
+        else scheduler.after(BACKOFF_MS, resolve);
+      });
+    }
+  }
+
+  private async attempt(batch: readonly Queued[], tries: number): Promise<Next> {
+    const { scripts: engine, scheduler, logger, transactions } = this.deps;
+    const { partition, epoch, routes, metrics } = transactions;
+    const [first] = batch;
+    if (this.service.hasEnded) for (const { pending } of batch) this.service.giveUp(pending);
+    if (first === undefined || this.service.hasEnded) return 'done';
+    if (engine === undefined) return failAll(batch, noScripts());
+    const { ageMs, request } = first;
+    const id = `${partition}.${epoch}.${++this.lastSerial}`;
+    const isWanted = (): boolean => !this.service.hasEnded && batch.every(({ pending }) => !pending.settled);
+    const attempt = new Attempt({
+      id,
+      ageMs,
+      mode: request.script.readsOnly ? (tries === 0 ? 'mark' : 'read') : 'write',
+      homeKey: request.key,
+      seed: (ageMs + partition * 2 ** 24) * 1024 + (this.lastSerial % 1024),
+      lockTimeoutMs: Math.min(FIRST_LOCK_TIMEOUT_MS * 2 ** tries, LIMITS.defaultRequestTimeoutMs),
+      routes,
+      engine,
+      scheduler,
+      wallMs: this.wallMs,
+      isWanted,
+    });
+    let mayBeCommitted = false;
+    this.running.add(id);
+    try {
+      const answers = await attempt.execute(batch.map((queued) => queued.request));
+      const isStopped = answers.some((answer) => answer.isStopped);
+      if (isStopped && batch.length > 1) return 'separate';
+      // A stopped program may have run on marked keys that never had these values at the same time.
+      if (!isStopped || request.script.readsOnly) await attempt.prepare();
+      if (!isStopped && attempt.hasWrites) {
+        if (!isWanted()) return 'conflict';
+        mayBeCommitted = true;
+        for (const { pending } of batch) pending.mayHaveApplied = true;
+        await attempt.decide();
+        void this.resolver.deliver(id);
+      }
+      if (!isStopped) metrics.counter('transactions', { kind: mayBeCommitted ? 'write' : 'read' }).add(batch.length);
+      for (const [i, { encodedReply }] of answers.entries())
+        batch[i]?.pending.done({ type: 'transaction', replies: [], encodedReply });
+      return 'done';
+    } catch (error) {
+      const failure = error instanceof Conflict ? undefined : asDcacheError(error);
+      if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a cross-partition transaction failed');
+      if (mayBeCommitted && failure !== undefined && failure.outcome !== 'not-done') return failAll(batch, failure);
+      mayBeCommitted = false;
+      for (const { pending } of batch) pending.mayHaveApplied = false;
+      if (failure === undefined) return 'conflict';
+      if (TRANSIENT.includes(failure.code)) return 'unavailable';
+      return batch.length > 1 ? 'separate' : failAll(batch, failure);
+    } finally {
+      this.running.delete(id);
+      if (!mayBeCommitted) void attempt.abort();
+    }
+  }
+}
+
+function failAll(batch: readonly Queued[], error: DcacheError): Next {
+  for (const { pending } of batch) pending.failed(error);
+  return 'done';
+}
+
+/** Returns how many of the first programs share an attempt. A time-sliced one runs alone. */
+function sharingCount(queue: readonly Queued[]): number {
+  let [count, bytes] = [0, 0];
+  for (const { pending, request } of queue) {
+    bytes += pending.bytes;
+    if (count === MOST_REQUESTS || bytes > MOST_BYTES || isLongScript(request)) break;
+    count++;
+  }
+  return Math.max(1, count);
+}

@@ -1,0 +1,171 @@
+/**
+ * Holds what one attempt of a transaction has read from its partitions, and presents it to the overlay. Programs cannot
+ * wait, so a read of something that is not here is noted and answered provisionally: a key or member counts as missing,
+ * and any other read fails its command. One run thus finds many reads, which are fetched together. The run is valid only if
+ * all its guesses turn out right.
+ */
+import { toLatin1 } from '../../../base/bytes.js';
+import { LIMITS } from '../../../base/limits.js';
+import { partOf } from '../../../store/commands/get.js';
+import { type Field, fieldsIn } from '../../../store/hashes/fields.js';
+import { encodeValues, valuesIn } from '../../../store/hashes/hash-answers.js';
+import type { ReadKey } from '../../../store/overlay/overlay-key.js';
+import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../../store/requests.js';
+import { isMemberField } from '../../../types/sorted-set.js';
+import { type KeySnapshot, wholeRead } from './key-snapshots.js';
+import { tooLarge } from './transaction-deps.js';
+
+const MISSING: ReadReply = { type: 'inspect', found: false, version: 0, valueBytes: 0, ttlMs: null, expiresAtMs: null };
+const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
+/** A collection of this size is fetched whole at its first miss. The size doubles with each further round trip. */
+const FIRST_WHOLE_BYTES = 4 * 1024;
+const MOST_WHOLE_BYTES = LIMITS.maxTransactionBytes;
+/** A range of a larger collection takes a round trip and a run for each page, so a long one counts as too large. */
+const MOST_ROUND_TRIPS = 128;
+
+class FetchedKey {
+  readonly key: Uint8Array;
+  readonly snapshot: KeySnapshot;
+  private whole: Uint8Array | undefined;
+  /** The known fields by name in Latin-1, with undefined for a missing one. */
+  private readonly fields = new Map<string, Uint8Array | undefined>();
+  /** The replies to other reads, by `describe`. */
+  private readonly replies = new Map<string, Uint8Array>();
+  private readonly wantedFields = new Map<string, Uint8Array>();
+  private readonly wantedReads = new Map<string, GetRequest>();
+  private roundTrips = 0;
+
+  constructor(key: Uint8Array, snapshot: KeySnapshot) {
+    this.key = key;
+    this.snapshot = snapshot;
+    if (snapshot.isWhole) this.whole = snapshot.content;
+    if (snapshot.of !== undefined) this.addFields(fieldsIn(snapshot.content));
+  }
+
+  get hasMisses(): boolean {
+    return this.wantedFields.size + this.wantedReads.size > 0;
+  }
+
+  /** Returns undefined if the reply is unknown and cannot be guessed. */
+  answer(request: GetRequest): Uint8Array | undefined {
+    const { hash, range } = request;
+    const { whole } = this;
+    if (hash?.type === 'fields') return this.valuesOf(hash.names);
+    if (whole !== undefined && hash?.type !== 'page' && hash?.type !== 'any')
+      return range === undefined ? whole : whole.subarray(...partOf(whole.length, range));
+    const reply = this.replies.get(describe(request));
+    if (reply === undefined) this.wantedReads.set(describe(request), request);
+    return reply;
+  }
+
+  takeReads(): readonly GetRequest[] {
+    const { key, wantedFields, wantedReads } = this;
+    const { of, valueBytes } = this.snapshot;
+    const reads = [...wantedReads.values()];
+    if (this.roundTrips === MOST_ROUND_TRIPS) throw tooLarge('read');
+    if (of !== undefined && wantedFields.size > 0 && !reads.some(isWholeRead)) {
+      const isSmall = valueBytes <= Math.min(MOST_WHOLE_BYTES, FIRST_WHOLE_BYTES * 2 ** this.roundTrips++);
+      const names = [...wantedFields.values()];
+      reads.push(isSmall ? wholeRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });
+    }
+    wantedFields.clear();
+    wantedReads.clear();
+    return reads;
+  }
+
+  /** Returns whether the reply only confirms that fields are missing. */
+  onReply(request: GetRequest, value: Uint8Array): boolean {
+    const { hash } = request;
+    if (hash?.type === 'fields') {
+      const values = valuesIn(value, hash.names.length);
+      for (const [i, name] of hash.names.entries()) this.fields.set(toLatin1(name), values[i] ?? undefined);
+      return values.every((each) => each === null);
+    }
+    if (isWholeRead(request)) this.whole = value;
+    else this.replies.set(describe(request), value);
+    if (hash?.type === 'all' || hash?.type === 'some') this.addFields(fieldsIn(value));
+    return false;
+  }
+
+  private valuesOf(names: readonly Uint8Array[]): Uint8Array | undefined {
+    const { of } = this.snapshot;
+    let canGuess = true;
+    const values: (Uint8Array | undefined)[] = [];
+    for (const name of names) {
+      const text = toLatin1(name);
+      values.push(this.fields.get(text));
+      if (this.whole !== undefined || this.fields.has(text)) continue;
+      this.wantedFields.set(text, name);
+      canGuess &&= of === 'hash' || of === 'set' || (of === 'zset' && isMemberField(name));
+    }
+    return canGuess ? encodeValues(values) : undefined;
+  }
+
+  private addFields(fields: readonly Field[]): void {
+    for (const { name, value } of fields) this.fields.set(toLatin1(name), value);
+  }
+}
+
+const describe = ({ hash, range }: GetRequest): string => JSON.stringify(hash ?? range ?? null);
+const isWholeRead = ({ hash, range }: GetRequest): boolean => (hash ? hash.type === 'all' : range === undefined);
+
+export class FetchedKeys {
+  /** Whether nothing has contradicted the answers given since it was last set. */
+  areGuessesRight = true;
+  /** The keys by name in Latin-1, with undefined for one that is missing or is being fetched. */
+  private readonly keys = new Map<string, FetchedKey | undefined>();
+  private wantedKeys: Uint8Array[] = [];
+  private readonly incomplete = new Set<FetchedKey>();
+
+  get size(): number {
+    return this.keys.size;
+  }
+
+  get hasMisses(): boolean {
+    return this.wantedKeys.length + this.incomplete.size > 0;
+  }
+
+  readonly read: ReadKey = (request) => {
+    const known = this.want(request.key);
+    if (known === undefined) return MISSING;
+    const { version, valueBytes, expiresAtMs, of, fieldCount } = known.snapshot;
+    if (request.type === 'inspect') {
+      // The overlay computes the remaining TTL itself.
+      if (of === undefined) return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs };
+      return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs, of, fieldCount };
+    }
+    const value = known.answer(request);
+    if (known.hasMisses) this.incomplete.add(known);
+    if (value !== undefined) return { type: 'get', value, version };
+    this.areGuessesRight = false;
+    return NOT_FETCHED;
+  };
+
+  /** Makes the key part of the transaction, and returns it if it is known to exist. */
+  want(key: Uint8Array): FetchedKey | undefined {
+    const name = toLatin1(key);
+    const known = this.keys.get(name);
+    if (known !== undefined || this.keys.has(name)) return known;
+    this.keys.set(name, undefined);
+    this.wantedKeys.push(key);
+    return undefined;
+  }
+
+  /** Returns an inspect for each new key, and the gets that have missed. All must be answered before the next run. */
+  takeReads(): readonly KeyRequest[] {
+    const reads = this.wantedKeys.map((key): KeyRequest => ({ type: 'inspect', key }));
+    for (const known of this.incomplete) for (const read of known.takeReads()) reads.push(read);
+    this.wantedKeys = [];
+    this.incomplete.clear();
+    return reads;
+  }
+
+  onFound(key: Uint8Array, snapshot: KeySnapshot): void {
+    this.keys.set(toLatin1(key), new FetchedKey(key, snapshot));
+    this.areGuessesRight = false;
+  }
+
+  onReply(request: GetRequest, value: Uint8Array): void {
+    if (this.want(request.key)?.onReply(request, value) !== true) this.areGuessesRight = false;
+  }
+}

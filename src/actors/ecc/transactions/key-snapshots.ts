@@ -1,0 +1,101 @@
+/**
+ * Describes locked keys to the coordinator. A snapshot includes what a command is likely to need, which saves round trips:
+ * all of a small value, and the pages at both ends of a large list, sorted set or stream.
+ */
+import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { type Collection, collectionNumber, collectionOf } from '../../../store/collection.js';
+import { STATE_FIELD } from '../../../store/hashes/bucket-tables.js';
+import { encodeFields, type Field } from '../../../store/hashes/fields.js';
+import type { FieldReader, GetRequest } from '../../../store/requests.js';
+import { CountedBTree } from '../../../types/counted-btree.js';
+import type { Decisions } from '../partition/decisions.js';
+
+export interface KeySnapshot {
+  readonly version: number;
+  readonly expiresAtMs: number | null;
+  readonly valueBytes: number;
+  /** Undefined for a string. */
+  readonly of: Collection | undefined;
+  readonly fieldCount: number;
+  /** The number of clients that are blocked on the key. */
+  readonly takers: number;
+  /** The value or all fields if `isWhole`, and otherwise some fields. */
+  readonly content: Uint8Array;
+  readonly isWhole: boolean;
+}
+
+/** The largest collection that is sent whole, and the largest page that is sent unasked. */
+const SMALL_BYTES = 2 * 1024;
+
+export function wholeRead(key: Uint8Array, of: Collection | undefined): GetRequest {
+  return of === undefined ? { type: 'get', key } : { type: 'get', key, hash: { type: 'all', of } };
+}
+
+/**
+ * Returns undefined for a missing key.
+ * @param mostBytes The size of the largest string to include, or 0 to include no content at all.
+ */
+export function snapshotOf(
+  decisions: Decisions,
+  key: Uint8Array,
+  { nowMs, mostBytes, takers }: { readonly nowMs: number; readonly mostBytes: number; readonly takers: number },
+): KeySnapshot | undefined {
+  const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
+  if (found.type !== 'inspect' || !found.found) return undefined;
+  const { version, expiresAtMs, valueBytes, of, fieldCount = 0, reader } = found;
+  const read = wholeRead(key, of);
+  const isSmall = valueBytes <= (of === undefined ? mostBytes : Math.min(mostBytes, SMALL_BYTES));
+  const isLocal = isSmall && decisions.segmentsNeeded(read).length === 0 && !decisions.isAboutLost(read);
+  const whole = isLocal ? decisions.read(read, nowMs) : undefined;
+  const value = whole?.type === 'get' ? whole.value : null;
+  const hasTree = !isSmall && mostBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
+  const content = value ?? (hasTree ? encodeFields(endPagesOf(reader)) : EMPTY_BYTES);
+  return { version, expiresAtMs, valueBytes, of, fieldCount, takers, content, isWhole: value !== null };
+}
+
+function endPagesOf(reader: FieldReader): readonly Field[] {
+  const fields: Field[] = [];
+  const get = (text: string): Uint8Array | undefined => {
+    const name = fromLatin1(text);
+    const value = reader.field(name) ?? undefined;
+    if (value !== undefined && value.length <= SMALL_BYTES) fields.push({ name, value });
+    return value;
+  };
+  get(STATE_FIELD);
+  try {
+    const tree = new CountedBTree({ get, set: () => undefined, delete: () => undefined }, { isSorted: false });
+    tree.at(0);
+    tree.at(tree.count - 1);
+  } catch (error) {
+    // A page is not local or is damaged. A command that needs it asks for it, which rebuilds it or reports the damage.
+    if (!(error instanceof DcacheError || error instanceof MalformedBytes)) throw error;
+  }
+  return fields;
+}
+
+export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined): void {
+  if (snapshot === undefined) return void writer.uint8(0);
+  const { version, expiresAtMs, valueBytes, of, fieldCount, takers, content, isWhole } = snapshot;
+  writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
+  writer.varint(expiresAtMs === null ? 0 : expiresAtMs + 1).varint(valueBytes);
+  writer.varint(fieldCount).varint(takers).lengthAndBytes(content).uint8(Number(isWhole));
+}
+
+export function readSnapshot(reader: ByteReader): KeySnapshot | undefined {
+  const kind = reader.uint8();
+  if (kind === 0) return undefined;
+  const [version, end] = [reader.varint(), reader.varint()];
+  return {
+    version,
+    expiresAtMs: end === 0 ? null : end - 1,
+    valueBytes: reader.varint(),
+    of: kind === 1 ? undefined : collectionOf(kind - 2),
+    fieldCount: reader.varint(),
+    takers: reader.varint(),
+    content: reader.lengthAndBytes(),
+    isWhole: reader.uint8() === 1,
+  };
+}

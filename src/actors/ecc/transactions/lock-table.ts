@@ -1,0 +1,98 @@
+/**
+ * Holds the key locks of one partition. Deadlocks are prevented by wound-wait (Rosenkrantz, Stearns, Lewis, "System level
+ * concurrency control for distributed database systems", 1978): an older transaction takes the locks of a younger one
+ * that is not prepared, and otherwise waits.
+ */
+import { toLatin1 } from '../../../base/bytes.js';
+import type { SeenKey } from '../../../store/requests.js';
+import type { LockMode } from './messages.js';
+import type { Intent } from './records.js';
+
+export interface Contender {
+  readonly id: string;
+  /** The wall-clock time of the transaction's first attempt. */
+  readonly ageMs: number;
+}
+
+export interface GrantedKey extends SeenKey {
+  /** The partition's `lastChangeOf` at the time, which reveals that a missing key has been created and deleted. */
+  readonly changeIndex: number;
+}
+
+/** One attempt of a transaction at this partition. */
+export interface Grant extends Contender {
+  readonly serial: number;
+  readonly mode: LockMode;
+  readonly homeKey: Uint8Array;
+  /** The keys by their names in Latin-1, as they were when granted. */
+  readonly keys: Map<string, GrantedKey>;
+  /** Set once the transaction is prepared. Only its outcome then ends the grant. */
+  intent: Intent | undefined;
+  /** When to ask the home partition whether the attempt still runs, on the monotonic clock. */
+  queryAtMs: number;
+  waiters: Waiter[];
+}
+
+export interface Waiter {
+  /** 0 for a request within one partition, which goes first because it takes no locks. */
+  readonly ageMs: number;
+  readonly request: { readonly settled: boolean };
+  readonly resume: () => void;
+}
+
+export function isOlder(a: Contender, b: Contender): boolean {
+  return a.ageMs === b.ageMs ? a.id < b.id : a.ageMs < b.ageMs;
+}
+
+export class LockTable {
+  /** The grants by id. Callers only read it. */
+  readonly grants = new Map<string, Grant>();
+  /** The serial of the newest grant. */
+  lastSerial = 0;
+  private readonly holders = new Map<string, Grant>();
+  private released: Waiter[] = [];
+  private isWaking = false;
+
+  get isEmpty(): boolean {
+    return this.holders.size === 0;
+  }
+
+  open({ id, ageMs, mode, homeKey }: Pick<Grant, 'id' | 'ageMs' | 'mode' | 'homeKey'>): Grant {
+    const serial = ++this.lastSerial;
+    const grant = { id, ageMs, mode, homeKey, serial, keys: new Map(), intent: undefined, queryAtMs: 0, waiters: [] };
+    this.grants.set(id, grant);
+    return grant;
+  }
+
+  add(grant: Grant, granted: GrantedKey): void {
+    const name = toLatin1(granted.key);
+    grant.keys.set(name, granted);
+    if (grant.mode !== 'mark') this.holders.set(name, grant);
+  }
+
+  /** Returns the grant that excludes an access to the key. */
+  blockerOf(key: Uint8Array, onlyReads: boolean): Grant | undefined {
+    const holder = this.isEmpty ? undefined : this.holders.get(toLatin1(key));
+    return onlyReads && holder?.mode === 'read' ? undefined : holder;
+  }
+
+  /** Ends a grant. Its waiters resume with the next `wake`. */
+  release(grant: Grant): void {
+    if (this.grants.get(grant.id) !== grant) return;
+    this.grants.delete(grant.id);
+    if (grant.mode !== 'mark') for (const name of grant.keys.keys()) this.holders.delete(name);
+    for (const waiter of grant.waiters) this.released.push(waiter);
+  }
+
+  /** Resumes the waiters of released grants, the oldest first. */
+  wake(): void {
+    if (this.isWaking) return;
+    this.isWaking = true;
+    while (this.released.length > 0) {
+      const waiters = this.released.sort((a, b) => a.ageMs - b.ageMs);
+      this.released = [];
+      for (const { resume } of waiters) resume();
+    }
+    this.isWaking = false;
+  }
+}

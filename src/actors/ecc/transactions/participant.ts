@@ -1,0 +1,294 @@
+/**
+ * Answers the messages of cross-partition transactions at a partition's primary (docs/internals/transactions.md). Each
+ * handler either completes within one event-loop iteration or parks its request, which then starts again.
+ */
+import { MalformedBytes } from '../../../base/byte-reader.js';
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import { toLatin1 } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { costOfRuns } from '../../../store/commands/hash-runs.js';
+import type { RequestOf } from '../../../store/commands/command.js';
+import { isWrite, type KeyRequest } from '../../../store/requests.js';
+import type { ScriptedTransaction } from '../../../store/scripts.js';
+import { costOfWrite } from '../../../store/write-cost.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
+import { snapshotOf, writeSnapshot } from './key-snapshots.js';
+import type { Grant, GrantedKey } from './lock-table.js';
+import { beginResponse, decodeMessage, type Effects, type Message, type MessageOf, NO_EFFECTS } from './messages.js';
+import type { PartitionLocks } from './partition-locks.js';
+import { encodeRecord, type Intent, planIntent } from './records.js';
+import { QUERY_AFTER_MS, type Resolver } from './resolver.js';
+import { type RequestSteps, tooLarge } from './transaction-deps.js';
+
+/** The largest string that a grant includes unasked. A transaction that writes often replaces it without reading it. */
+const UNASKED_BYTES = { mark: 16 * 1024, read: 16 * 1024, write: 1024 } as const;
+const MOST_UNASKED_BYTES = 256 * 1024;
+const MOST_GRANT_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
+
+export interface ParticipantDeps {
+  readonly partition: PartitionServiceDeps;
+  readonly service: Serving;
+  readonly steps: RequestSteps;
+  readonly locks: PartitionLocks;
+  readonly resolver: Resolver;
+  /** Returns whether this primary coordinates the attempt, and may still send its decision. */
+  readonly isRunning: (id: string) => boolean;
+}
+
+export class Participant {
+  private readonly deps: ParticipantDeps;
+
+  constructor(deps: ParticipantDeps) {
+    this.deps = deps;
+  }
+
+  onMessage(pending: PendingRequest, request: ScriptedTransaction): void {
+    let message: Message;
+    try {
+      message = decodeMessage(request.script.program);
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      return pending.failed(new DcacheError('INVALID_ARGUMENT', error.message, { cause: error }));
+    }
+    this.dispatch(pending, request, message, this.deps.partition.clock.timeMs());
+    this.deps.locks.table.wake();
+  }
+
+  private dispatch(pending: PendingRequest, request: ScriptedTransaction, message: Message, nowMs: number): void {
+    const { locks, partition, steps } = this.deps;
+    const { type, id, token } = message;
+    const grant = locks.table.grants.get(id);
+    if (type === 'query') return this.onQuery(pending, id);
+    if (type === 'commit' || type === 'abort') return this.onOutcome(pending, request, message, grant, nowMs);
+    if (type === 'lock' && token.epoch === 0 && grant?.intent === undefined)
+      return this.onLock(pending, request, message, grant, nowMs);
+    const hasToken = token.epoch === partition.transactions.epoch && token.serial === grant?.serial;
+    if (grant === undefined || !hasToken || (grant.intent !== undefined && type !== 'decide')) return refuse(pending);
+    if (type === 'lock') return this.onLock(pending, request, message, grant, nowMs);
+    const effects = type === 'validate' ? NO_EFFECTS : message.effects;
+    // A locked key that has expired or been evicted counts as present until the transaction ends. That only matters to
+    // a write that needs its old value.
+    const keys = grant.mode === 'mark' ? [...grant.keys.values()] : keysNeededBy(effects, grant);
+    const parts = keys.flatMap(({ key, version }): KeyRequest[] => (version === 0 ? [] : [{ type: 'inspect', key }]));
+    if (!steps.hasSegments(pending, { ...request, requests: [...parts, ...effects.writes] })) return;
+    if (!keys.every((granted) => this.isAsGranted(grant, granted, nowMs))) return refuse(pending);
+    if (type === 'validate') this.onValidate(pending, grant);
+    else if (type === 'prepare') this.onPrepare(pending, request.key, grant, effects, nowMs);
+    else this.onDecide(pending, request.key, grant, message, nowMs);
+  }
+
+  private onLock(
+    pending: PendingRequest,
+    request: ScriptedTransaction,
+    message: MessageOf<'lock'>,
+    held: Grant | undefined,
+    nowMs: number,
+  ): void {
+    const { partition, service, steps, locks } = this.deps;
+    const { primary, decisions, holds, watch, scheduler, transactions } = partition;
+    const { store } = primary;
+    const reads = request.requests;
+    if (!steps.hasSegments(pending, request) || locks.holdsUpLock(pending, message, reads)) return;
+    // The owner's clock decides what has expired, and the removal is logged (I2).
+    const over = reads.filter(
+      (read) =>
+        (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') || decisions.isAboutLost(read),
+    );
+    if (over.length > 0 && service.isDraining) return steps.waitToAttempt(pending);
+    if (over.length > 0) service.change(() => over.forEach((read) => decisions.removeIfOver(read, nowMs)));
+    const grant = held ?? locks.table.open(message);
+    grant.queryAtMs = scheduler.nowMs() + QUERY_AFTER_MS;
+    const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
+    response.varint(nowMs - store.clockOffsetMs);
+    for (const read of reads) {
+      const { key } = read;
+      const granted = held?.keys.get(toLatin1(key));
+      if (granted !== undefined && !this.isAsGranted(grant, granted, nowMs)) return refuse(pending);
+      if (read.type === 'get') {
+        const reply = decisions.read(read, nowMs);
+        if (reply.type === 'rejected') return pending.done(reply);
+        if (reply.type !== 'get' || reply.value === null) return refuse(pending);
+        if (response.length + reply.value.length > MOST_GRANT_BYTES) return pending.failed(tooLarge('read'));
+        response.lengthAndBytes(reply.value);
+        continue;
+      }
+      const mostBytes = response.length < MOST_UNASKED_BYTES ? UNASKED_BYTES[grant.mode] : 0;
+      const snapshot = snapshotOf(decisions, key, { nowMs, mostBytes, takers: watch?.takersOf(key) ?? 0 });
+      writeSnapshot(response, snapshot);
+      const { version = 0, expiresAtMs = null } = snapshot ?? {};
+      locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
+      if (grant.mode === 'write') holds?.onChanged(key);
+    }
+    // The grant waits only for near caches. The vote covers the lease and the commit of what was read.
+    this.respond(pending, response, 0, true);
+  }
+
+  /** A lock does not prevent expiry, eviction or loss, and a mark prevents nothing. */
+  private isAsGranted({ mode }: Grant, { key, version, expiresAtMs, changeIndex }: GrantedKey, nowMs: number): boolean {
+    const { partition, locks } = this.deps;
+    if (mode === 'mark' && locks.blocks(key, true)) return false;
+    if (version === 0) return mode !== 'mark' || this.lastChangeOf(key) === changeIndex;
+    const { store } = partition.primary;
+    if (store.lookUp(key, nowMs) !== 'hit' || store.entry.version !== version) return false;
+    return store.entry.expiresAtMs === (expiresAtMs === null ? 0 : expiresAtMs + store.clockOffsetMs);
+  }
+
+  private lastChangeOf(key: Uint8Array): number {
+    const { primary } = this.deps.partition;
+    return primary.lastChangeOf(primary.store.partition.keyTag(key));
+  }
+
+  private onValidate(pending: PendingRequest, grant: Grant): void {
+    let index = 0;
+    for (const { changeIndex } of grant.keys.values()) index = Math.max(index, changeIndex);
+    this.deps.locks.table.release(grant);
+    this.respond(pending, beginResponse('yes'), index, false);
+  }
+
+  private onPrepare(pending: PendingRequest, key: Uint8Array, grant: Grant, effects: Effects, nowMs: number): void {
+    const { partition, service } = this.deps;
+    const { primary, holds } = partition;
+    const { onPrepare, onCommit, onAbort } = planIntent(effects, grant.keys);
+    const write = asWrite(key, { ...onCommit, writes: [...onPrepare, ...onCommit.writes] });
+    const granted = [...grant.keys.values()];
+    const keys = granted.map((each) => each.key);
+    const intent: Intent = { type: 'intent', homeKey: grant.homeKey, keys, onCommit, onAbort };
+    const bytes = encodeRecord(intent);
+    // Members hold the intent in their log and as a note.
+    if (!this.deps.steps.hasSegments(pending, write) || !this.admits(pending, write, nowMs, 2 * bytes.length)) return;
+    const isLimited = primary.memory.allowanceBytes < Infinity;
+    const reservedBytes = isLimited ? Math.ceil(costOfWrite(primary.store, write, nowMs).bytes) : 0;
+    const index = this.log(asWrite(key, { ...NO_EFFECTS, writes: onPrepare }), nowMs, () =>
+      primary.setNote(grant.id, { bytes, reservedBytes }),
+    );
+    grant.intent = intent;
+    // The client is answered before the effects are applied, so tracking clients must drop their copies now.
+    if (service.news.isWanted) for (const written of effects.writes) service.news.onChanged(written.key);
+    holds?.recallsOf(granted);
+    this.respond(pending, beginResponse('yes'), index, true);
+  }
+
+  private onDecide(
+    pending: PendingRequest,
+    key: Uint8Array,
+    grant: Grant,
+    { id, effects, participants }: MessageOf<'decide'>,
+    nowMs: number,
+  ): void {
+    const { partition, locks, resolver, isRunning } = this.deps;
+    if (!isRunning(id)) return refuse(pending);
+    const write = asWrite(key, effects);
+    if (!this.admits(pending, write, nowMs)) return;
+    const bytes = participants.length > 0 ? encodeRecord({ type: 'commit', participants }) : undefined;
+    const index = this.log(write, nowMs, () => partition.primary.setNote(id, bytes && { bytes, reservedBytes: 0 }));
+    if (bytes !== undefined) resolver.onRecord(id, participants, index);
+    locks.table.release(grant);
+    this.respond(pending, beginResponse('yes'), index, true);
+  }
+
+  private onOutcome(
+    pending: PendingRequest,
+    { key }: ScriptedTransaction,
+    { type, id, token }: Message,
+    grant: Grant | undefined,
+    nowMs: number,
+  ): void {
+    const { partition, locks, steps, service } = this.deps;
+    const { primary, transactions } = partition;
+    const intent = grant?.intent;
+    if (type === 'abort' && intent === undefined) {
+      if (grant !== undefined) locks.table.release(grant);
+      return reply(pending, beginResponse('yes'));
+    }
+    let index = token.serial;
+    // Even without an intent, only an entry of its own proves that this node is not a deposed primary.
+    if (token.epoch !== transactions.epoch) {
+      const write = asWrite(key, (type === 'commit' ? intent?.onCommit : intent?.onAbort) ?? NO_EFFECTS);
+      if (!steps.hasSegments(pending, write)) return;
+      index = this.log(write, nowMs, () => primary.setNote(intent === undefined ? NO_NOTE : id, undefined));
+      if (grant !== undefined) locks.table.release(grant);
+    }
+    // A journal may take a second to make the entry durable, for which no request is kept open.
+    const answer = (): void => {
+      if (primary.commitIndex < index) return service.wait(pending, answer);
+      const verdict = primary.durableIndex >= index ? 'yes' : 'pending';
+      reply(pending, beginResponse(verdict, { epoch: transactions.epoch, serial: index }));
+    };
+    answer();
+  }
+
+  private onQuery(pending: PendingRequest, id: string): void {
+    const { partition, service, resolver, isRunning } = this.deps;
+    const recordIndex = resolver.indexOfRecord(id);
+    if (recordIndex !== undefined) return this.respond(pending, beginResponse('yes'), recordIndex, true);
+    if (isRunning(id)) return reply(pending, beginResponse('pending'));
+    // Once an entry of this primary is committed, no other primary's commit record can appear before it.
+    const { index } = service.change(() => partition.primary.setNote(NO_NOTE, undefined));
+    this.respond(pending, beginResponse('no'), index, true);
+  }
+
+  /** Makes every check that could refuse the write. Returns false if the request has been parked or refused. */
+  private admits(pending: PendingRequest, write: Write, nowMs: number, extraBytes = 0): boolean {
+    const { store, notes } = this.deps.partition.primary;
+    if (notes.sizeBytes > LIMITS.maxNoteBytes) {
+      pending.failed(new DcacheError('OVERLOADED', 'a partition has too many unresolved transactions; retry shortly'));
+    } else if (costOfRuns(store, write.requests).bytes > LIMITS.maxHashChangeBytes) pending.failed(tooLarge('write'));
+    return !pending.settled && this.deps.steps.admits(pending, write, nowMs, extraBytes);
+  }
+
+  /** Executes admitted writes in one entry with the change that `note` makes, and returns its index. */
+  private log(write: Write, nowMs: number, note: () => void): number {
+    const { partition, service, steps } = this.deps;
+    const { primary, decisions, logger } = partition;
+    const { table } = primary.store.partition;
+    const { liveBytes } = table;
+    const { index } = service.change(() => {
+      primary.store.tick(nowMs, 0);
+      primary.store.hashes.asOneRequest(write.requests.length, () => {
+        for (const part of write.requests) {
+          const result = isWrite(part) ? decisions.write(partition.pack(part)) : undefined;
+          if (result?.type === 'rejected') logger.error({ reason: result.message }, 'a committed write was rejected');
+        }
+      });
+      note();
+    }, write.requests.length > 0);
+    if (write.mayUseReserve === true) steps.onConsumerWrite(table.liveBytes - liveBytes);
+    steps.noteWrite(write, { type: 'transaction', replies: [] }, nowMs);
+    return index;
+  }
+
+  private respond(pending: PendingRequest, response: ByteWriter, index: number, hasCommand: boolean): void {
+    if (hasCommand && index > 0) pending.mayHaveApplied = true;
+    const encodedReply = response.written();
+    this.deps.service.respond(pending, { type: 'transaction', replies: [], encodedReply }, index, hasCommand);
+  }
+}
+
+type Write = RequestOf<'transaction'>;
+
+/** No transaction has this id, so removing its note logs an entry without any effect. */
+const NO_NOTE = '';
+
+function keysNeededBy({ writes }: Effects, { keys }: Grant): readonly GrantedKey[] {
+  return writes.flatMap((write) => {
+    if (write.type === 'set' || write.type === 'delete') return [];
+    const key = write.type === 'change-hash' && write.change.type === 'rename' ? write.change.from : write.key;
+    return keys.get(toLatin1(key)) ?? [];
+  });
+}
+
+function asWrite(key: Uint8Array, { writes, events, mayUseReserve }: Effects): Write {
+  const write = { type: 'transaction', key, unchanged: [], requests: writes, events } as const;
+  return mayUseReserve ? { ...write, mayUseReserve } : write;
+}
+
+/** Sends a response that needs neither a commit nor the lease. */
+function reply(pending: PendingRequest, response: ByteWriter): void {
+  pending.done({ type: 'transaction', replies: [], encodedReply: response.written() });
+}
+
+function refuse(pending: PendingRequest): void {
+  reply(pending, beginResponse('no'));
+}

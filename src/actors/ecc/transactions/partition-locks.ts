@@ -1,0 +1,141 @@
+/** Decides which requests of a partition wait for the locks of cross-partition transactions, and which take them away. */
+import { ALL_DATABASES, databaseOf } from '../../../store/databases.js';
+import { isWrite, type KeyRequest, type KvRequest } from '../../../store/requests.js';
+import { isScripted } from '../../../store/scripts.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import type { PartitionServiceDeps } from '../partition/partition-deps.js';
+import { type Grant, isOlder, LockTable } from './lock-table.js';
+import type { MessageOf } from './messages.js';
+import { decodeRecord } from './records.js';
+import type { RequestSteps } from './transaction-deps.js';
+
+export class PartitionLocks {
+  private readonly deps: PartitionServiceDeps;
+  private readonly steps: RequestSteps;
+  private restored: LockTable | undefined;
+  /** The serial of the newest grant when each request first met a lock. */
+  private readonly arrivals = new WeakMap<PendingRequest, number>();
+  /** The flushes that have begun or wait for intents. They delay new locks. */
+  private flushes: PendingRequest[] = [];
+
+  constructor(deps: PartitionServiceDeps, steps: RequestSteps) {
+    this.deps = deps;
+    this.steps = steps;
+  }
+
+  /** The locks, including those of inherited intents. Use it only once the primary serves. */
+  get table(): LockTable {
+    return (this.restored ??= this.restore());
+  }
+
+  blocks(key: Uint8Array, onlyReads: boolean): boolean {
+    return this.table.blockerOf(key, onlyReads) !== undefined;
+  }
+
+  /**
+   * Returns whether a request within this partition has been parked. It waits only for grants that preceded it or are
+   * prepared, so it cannot starve.
+   */
+  holdsUp(pending: PendingRequest, request: KvRequest): boolean {
+    const { table } = this;
+    if (request.type === 'flush' && !this.flushes.includes(pending)) this.flushes.push(pending);
+    if (table.isEmpty) return false;
+    const arrival = this.arrivals.get(pending) ?? table.lastSerial;
+    const blockers = this.blockersOf(request, arrival);
+    if (blockers.length === 0) return false;
+    this.arrivals.set(pending, arrival);
+    const isParked = this.woundOrWait(
+      pending,
+      blockers,
+      0,
+      ({ serial }) => request.type === 'flush' || serial > arrival,
+    );
+    this.deps.scheduler.soon(() => table.wake());
+    return isParked;
+  }
+
+  /** Works like `holdsUp`, for a request for locks. */
+  holdsUpLock(pending: PendingRequest, message: MessageOf<'lock'>, reads: readonly KeyRequest[]): boolean {
+    const { table, steps } = this;
+    const { id, mode, ageMs } = message;
+    const isBusy = ({ key }: KeyRequest): boolean =>
+      steps.isUsedByLongScript(key) || this.flushes.some((flush) => isDeleting(flush, key));
+    if (mode !== 'mark' && reads.some(isBusy)) {
+      steps.waitToAttempt(pending);
+      return true;
+    }
+    if (table.isEmpty) return false;
+    const blockers = reads.flatMap(({ key }) => table.blockerOf(key, mode === 'mark') ?? []);
+    const others = blockers.filter((grant) => grant.id !== id);
+    return this.woundOrWait(pending, others, ageMs, (grant) => isOlder(message, grant));
+  }
+
+  forgetSettled(): void {
+    if (this.flushes.length > 0) this.flushes = this.flushes.filter(({ settled }) => !settled);
+    for (const grant of this.restored?.grants.values() ?? [])
+      if (grant.waiters.length > 0) grant.waiters = grant.waiters.filter(({ request }) => !request.settled);
+  }
+
+  /** Resumes all waiting requests, which then find that this node is no longer the primary. */
+  end(): void {
+    const table = this.restored;
+    for (const grant of table?.grants.values() ?? []) table?.release(grant);
+    table?.wake();
+  }
+
+  private blockersOf(request: KvRequest, arrival: number): readonly Grant[] {
+    const { table } = this;
+    if (request.type === 'flush')
+      return [...table.grants.values()].filter(({ keys }) =>
+        [...keys.values()].some(({ key }) => covers(request, key)),
+      );
+    // A transaction that was acknowledged before a scan or count began may still be an intent here. A dump must not see
+    // a suspended TTL either.
+    if (request.type === 'scan' || request.type === 'count')
+      return [...table.grants.values()].filter(
+        ({ intent, serial }) =>
+          intent !== undefined &&
+          (serial <= arrival || (request.type === 'scan' && request.withValues && intent.onAbort.writes.length > 0)),
+      );
+    const parts = request.type === 'transaction' ? [...request.unchanged, ...request.requests] : [request];
+    const onlyReads = isScripted(request) ? request.script.readsOnly : !isWrite(request);
+    return parts.flatMap(({ key }) => table.blockerOf(key, onlyReads) ?? []);
+  }
+
+  /** Parks the request behind a grant that it must not wound. If there is none, it ends all of them and returns false. */
+  private woundOrWait(
+    pending: PendingRequest,
+    blockers: readonly Grant[],
+    ageMs: number,
+    mayWound: (grant: Grant) => boolean,
+  ): boolean {
+    const awaited = blockers.find((grant) => grant.intent !== undefined || !mayWound(grant));
+    if (awaited === undefined) {
+      for (const grant of blockers) this.table.release(grant);
+      return false;
+    }
+    this.deps.transactions.metrics.counter('lockWaits', {}).add();
+    awaited.waiters.push({ ageMs, request: pending, resume: () => this.steps.attempt(pending) });
+    return true;
+  }
+
+  private restore(): LockTable {
+    const table = new LockTable();
+    for (const [id, { bytes }] of this.deps.primary.notes.all) {
+      const intent = decodeRecord(bytes);
+      if (intent.type !== 'intent') continue;
+      const grant = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey });
+      grant.intent = intent;
+      for (const key of intent.keys) table.add(grant, { key, version: 0, expiresAtMs: null, changeIndex: 0 });
+    }
+    return table;
+  }
+}
+
+function covers({ database = 0 }: Extract<KvRequest, { readonly type: 'flush' }>, key: Uint8Array): boolean {
+  return database === ALL_DATABASES || database === databaseOf(key);
+}
+
+function isDeleting({ request, settled, decided }: PendingRequest, key: Uint8Array): boolean {
+  return !settled && decided === undefined && request.type === 'flush' && covers(request, key);
+}

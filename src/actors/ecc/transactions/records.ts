@@ -1,0 +1,77 @@
+/**
+ * Defines what a partition logs for a transaction, as the note with its id (replication/notes.ts):
+ *
+ *   intent        := 0 home key, locked keys, effects of a commit, effects of an abort
+ *   commit record := 1 one key of each participant
+ */
+import { ByteReader } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { toLatin1 } from '../../../base/bytes.js';
+import { FOREVER, type KeyRequest, type SeenKey } from '../../../store/requests.js';
+import { type Effects, NO_EFFECTS, readEffects, readKeys, writeEffects, writeKeys } from './messages.js';
+
+export interface Intent {
+  readonly type: 'intent';
+  readonly homeKey: Uint8Array;
+  readonly keys: readonly Uint8Array[];
+  readonly onCommit: Effects;
+  readonly onAbort: Effects;
+}
+
+export interface CommitRecord {
+  readonly type: 'commit';
+  readonly participants: readonly Uint8Array[];
+}
+
+export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
+  const writer = new ByteWriter().uint8(record.type === 'intent' ? 0 : 1);
+  if (record.type === 'commit') writeKeys(writer, record.participants);
+  else {
+    writeKeys(writer.lengthAndBytes(record.homeKey), record.keys);
+    writeEffects(writer, record.onCommit);
+    writeEffects(writer, record.onAbort);
+  }
+  return writer.finish();
+}
+
+/** Decodes a record into views of `bytes`. */
+export function decodeRecord(bytes: Uint8Array): Intent | CommitRecord {
+  const reader = new ByteReader(bytes);
+  if (reader.uint8() === 1) return { type: 'commit', participants: readKeys(reader) };
+  const [homeKey, keys] = [reader.lengthAndBytes(), readKeys(reader)];
+  return { type: 'intent', homeKey, keys, onCommit: readEffects(reader), onAbort: readEffects(reader) };
+}
+
+/**
+ * A prepared key must not expire before a write that extends its TTL or renames it is applied. Such a key therefore loses
+ * its TTL with the intent (`onPrepare`), and gets one again with either outcome. No request sees it meanwhile. Other
+ * writes need no such care: a set or delete does not depend on the old value, and an edit of an expired collection does nothing.
+ */
+export function planIntent(
+  effects: Effects,
+  seen: ReadonlyMap<string, SeenKey>,
+): Pick<Intent, 'onCommit' | 'onAbort'> & { readonly onPrepare: readonly KeyRequest[] } {
+  /** The writes that restore the suspended TTLs, by the key that has the value before and after the effects. */
+  const before = new Map<string, KeyRequest>();
+  const after = new Map<string, KeyRequest>();
+  const replaced = new Set<string>();
+  for (const write of effects.writes) {
+    const from = write.type === 'change-hash' && write.change.type === 'rename' ? write.change.from : undefined;
+    if (write.type === 'change-hash' && from === undefined) continue;
+    const key = from ?? write.key;
+    const [source, target] = [toLatin1(key), toLatin1(write.key)];
+    const atMs = replaced.has(source) ? null : (seen.get(source)?.expiresAtMs ?? null);
+    let restore = after.get(source);
+    if (atMs !== null && (from !== undefined || write.type === 'expire'))
+      before.set(source, (restore = { type: 'expire', key, lifetime: { type: 'until', atMs } }));
+    replaced.add(source).add(target);
+    after.delete(source);
+    after.delete(target);
+    if (from !== undefined && restore !== undefined) after.set(target, { ...restore, key: write.key });
+  }
+  return {
+    onPrepare: [...before.values()].map(({ key }) => ({ type: 'expire', key, lifetime: FOREVER })),
+    onCommit: { ...effects, writes: [...effects.writes, ...after.values()] },
+    onAbort: { ...NO_EFFECTS, writes: [...before.values()] },
+  };
+}

@@ -1,0 +1,58 @@
+/** Defines what cross-partition transactions need from the node, and sends their messages. */
+import { asDcacheError, DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { Metrics } from '../../../base/metrics.js';
+import type { KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
+import type { ScriptedTransaction } from '../../../store/scripts.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import { decodeResponse, type Response } from './messages.js';
+
+/** The node's access to all partitions (ecc-router.ts). */
+export interface PartitionRoutes {
+  numberOf(key: Uint8Array): number;
+  /** Routes a request of this node itself, even while the node accepts no more from clients. */
+  send(request: KvRequest, timeoutMs: number): Promise<KvReply>;
+}
+
+export interface TransactionDeps {
+  /** The partition's number, and the epoch in which this node became its primary. No other primary has the same pair. */
+  readonly partition: number;
+  readonly epoch: number;
+  readonly routes: PartitionRoutes;
+  readonly metrics: Metrics;
+  readonly wallMs: () => number;
+}
+
+/** The steps that messages share with other requests (partition/slow-path.ts). */
+export interface RequestSteps {
+  attempt(pending: PendingRequest): void;
+  waitToAttempt(pending: PendingRequest): void;
+  /** Each of the next two returns false if the request has been parked or refused. */
+  hasSegments(pending: PendingRequest, request: KvRequest): boolean;
+  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number): boolean;
+  onConsumerWrite(growthBytes: number): void;
+  noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
+  isUsedByLongScript(key: Uint8Array): boolean;
+}
+
+/** Sends a message, and resolves with its response or failure. */
+export function exchange(
+  routes: PartitionRoutes,
+  request: ScriptedTransaction,
+  timeoutMs: number,
+): Promise<Response | DcacheError> {
+  return routes.send(request, timeoutMs).then(responseIn).catch(asDcacheError);
+}
+
+function responseIn(reply: KvReply): Response {
+  if (reply.type === 'transaction' && reply.encodedReply !== undefined) return decodeResponse(reply.encodedReply);
+  throw new DcacheError('INTERNAL', `a transaction message was answered by ${reply.type}`);
+}
+
+export function tooLarge(access: 'read' | 'write'): DcacheError {
+  return new DcacheError(
+    'VALUE_TOO_LARGE',
+    `the transaction would ${access} too much across partitions (about ${LIMITS.maxTransactionBytes} bytes are allowed ` +
+      'in each); nothing was changed: give its keys a common hash tag',
+  );
+}

@@ -1,0 +1,18 @@
+/** Decides whether a client's keys can be used atomically, and counts the commands that fall back to steps. */
+import type { RedisClient } from '../server/redis-client.js';
+
+/** Returns whether the client's commands are atomic whichever keys they use. The Redis Cluster port keeps to hash slots. */
+export function spansPartitions({ node }: RedisClient): boolean {
+  return node.owners === undefined && node.service.features.crossPartition;
+}
+
+export function canBeAtomic(client: RedisClient, keys: readonly Uint8Array[]): boolean {
+  return spansPartitions(client) || client.node.service.areTogether(keys);
+}
+
+export function countFallback(
+  { node }: RedisClient,
+  kind: 'transaction' | 'keys' | 'gather' | 'elements' | 'rename',
+): void {
+  node.service.metrics.counter('nonAtomicFallbacks', { kind }).add();
+}

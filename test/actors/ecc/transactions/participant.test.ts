@@ -1,0 +1,127 @@
+/** Plays the interleavings of two-phase commit that random runs rarely meet, against one partition. */
+import { beforeEach, expect, test } from 'vitest';
+import {
+  decodeResponse,
+  type LockMode,
+  NO_EFFECTS,
+  NO_TOKEN,
+  requestWith,
+  type Response,
+} from '../../../../src/actors/ecc/transactions/messages.js';
+import { fromLatin1 } from '../../../../src/base/bytes.js';
+import { ALWAYS, FOREVER, type KeyRequest } from '../../../../src/store/requests.js';
+import { GET, ServedPartition, set, type Tracked } from '../partition/served-partition.js';
+
+const key = fromLatin1('k');
+const value = fromLatin1('new');
+const WRITE: KeyRequest = { type: 'set', key, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+
+let served: ServedPartition;
+beforeEach(() => void (served = new ServedPartition()));
+
+const responseTo = ({ outcome }: Tracked): Response | undefined =>
+  outcome && 'encodedReply' in outcome ? decodeResponse(outcome.encodedReply) : undefined;
+const verdictOn = (sent: Tracked): string | undefined => responseTo(sent)?.verdict;
+const tokenIn = (sent?: Tracked): Response['token'] => (sent && responseTo(sent)?.token) ?? NO_TOKEN;
+
+const lock = (id: string, ageMs = 1, mode: LockMode = 'write'): Tracked =>
+  served.execute(requestWith({ type: 'lock', id, token: NO_TOKEN, ageMs, mode, homeKey: key }, key));
+const send = (type: 'validate' | 'commit' | 'abort' | 'query', id: string, grant?: Tracked): Tracked =>
+  served.execute(requestWith({ type, id, token: tokenIn(grant) }, key));
+const prepare = (id: string, grant: Tracked, write = WRITE as KeyRequest): Tracked =>
+  served.execute(
+    requestWith({ type: 'prepare', id, token: tokenIn(grant), effects: { ...NO_EFFECTS, writes: [write] } }, key),
+  );
+
+test('an older transaction takes the lock of a younger one, whose token stays invalid', () => {
+  const young = lock('young', 2);
+  expect(verdictOn(lock('old', 1))).toBe('yes');
+  send('abort', 'old');
+  expect(verdictOn(lock('young', 2))).toBe('yes');
+  expect(verdictOn(prepare('young', young))).toBe('no');
+});
+
+test('waiters respect an intent, and then go in order of age behind plain requests', () => {
+  prepare('holder', lock('holder', 9));
+  const [young, old, get] = [lock('young', 3), lock('old', 2), served.execute(GET)];
+  served.commit();
+  expect([young.outcome, old.outcome, get.outcome]).toEqual([undefined, undefined, undefined]);
+  send('commit', 'holder');
+  served.commit();
+  expect([verdictOn(young), verdictOn(old)]).toEqual([undefined, 'yes']);
+  expect(get.outcome).toMatchObject({ value });
+});
+
+test('a vote waits for the commit of its intent', () => {
+  const vote = prepare('t', lock('t'));
+  expect(vote.outcome).toBeUndefined();
+  served.commit();
+  expect(verdictOn(vote)).toBe('yes');
+});
+
+test('a read-only vote waits for the commit of what was read, and needs the lease', () => {
+  served.execute(set('uncommitted'));
+  const vote = send('validate', 't', lock('t'));
+  expect(vote.outcome).toBeUndefined();
+  served.commit();
+  expect(verdictOn(vote)).toBe('yes');
+  served.lease.isHeld = false;
+  expect(verdictOn(send('validate', 'u', lock('u')))).not.toBe('yes');
+});
+
+test.each([
+  ['commit', 'yes'],
+  ['query', 'no'],
+] as const)('a %s of an unknown transaction waits for an entry of its own', (type, verdict) => {
+  const sent = send(type, 'unknown');
+  expect(sent.outcome).toBeUndefined();
+  served.commit();
+  expect(verdictOn(sent)).toBe(verdict);
+});
+
+test('a mark on a missing key breaks if the key is created and deleted', () => {
+  const mark = lock('t', 1, 'mark');
+  served.committed(set('brief'));
+  served.committed({ type: 'delete', key, condition: ALWAYS });
+  expect(verdictOn(send('validate', 't', mark))).toBe('no');
+});
+
+test.each([
+  ['commit', true],
+  ['abort', false],
+] as const)('after a late %s of a longer TTL, the key exists: %s', (outcome, found) => {
+  served.committed(set('v', { lifetime: { type: 'ttl', ttlMs: 100 } }));
+  prepare('t', lock('t'), { type: 'expire', key, lifetime: { type: 'until', atMs: served.wallMs + 60_000 } });
+  served.wallMs += 500;
+  served.service.upkeep.step();
+  send(outcome, 't');
+  const inspect = served.execute({ type: 'inspect', key });
+  served.commit();
+  expect(inspect.outcome).toMatchObject({ found });
+});
+
+test('a key that has expired under its lock cannot get a longer TTL', () => {
+  served.committed(set('v', { lifetime: { type: 'ttl', ttlMs: 100 } }));
+  const grant = lock('t');
+  served.wallMs += 500;
+  expect(verdictOn(prepare('t', grant, { type: 'expire', key, lifetime: FOREVER }))).toBe('no');
+});
+
+test('a count and a flush wait for an intent, which therefore restores no key', () => {
+  prepare('t', lock('t'));
+  const [count, flush] = [served.execute({ type: 'count' }), served.execute({ type: 'flush' })];
+  served.commit();
+  send('commit', 't');
+  served.commit();
+  expect([count.outcome, flush.outcome, served.execute(GET).outcome]).toMatchObject([
+    { keys: 1 },
+    { removed: 1 },
+    { value: null },
+  ]);
+});
+
+test('a flush ends an unprepared lock', () => {
+  const grant = lock('t');
+  served.committed({ type: 'flush' });
+  expect(verdictOn(prepare('t', grant))).toBe('no');
+});

@@ -1,0 +1,96 @@
+/** Runs multi-key transactions and scripts at each node's plain Redis port for the duration of a round. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { Redis, ReplyError } from 'ioredis';
+import type { Prng } from '../../src/base/prng.js';
+import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
+import { errorOfReply } from '../support/redis-errors.js';
+import { Finding } from './verdict.js';
+
+const THINK_MS = 20;
+const RECONNECT_MS = 200;
+const COMMAND_TIMEOUT_MS = 10_000;
+
+export class TransactionClients {
+  private readonly endpoints: readonly string[];
+  private readonly prng: Prng;
+  private readonly history: AppendHistory;
+  private readonly open = new Map<string, Redis>();
+  private readonly lanes: readonly Promise<void>[];
+  private isStopped = false;
+
+  constructor(endpoints: readonly string[], prefix: string, prng: Prng) {
+    this.endpoints = endpoints;
+    this.prng = prng;
+    this.history = new AppendHistory(prefix);
+    this.lanes = endpoints.map(async (address) => {
+      while (!this.isStopped) {
+        const isDone = await this.perform(address, this.history.beginRandom(prng));
+        await pause(isDone ? prng.below(THINK_MS) : RECONNECT_MS);
+      }
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    for (const client of this.open.values()) client.disconnect();
+    this.open.clear();
+    await Promise.all(this.lanes);
+  }
+
+  /**
+   * Reads every key once more, and returns the number of acknowledged transactions.
+   * @throws Finding
+   */
+  async judge(boundMs: number): Promise<number> {
+    const { history, prng, endpoints } = this;
+    const deadlineMs = performance.now() + boundMs;
+    for (const key of history.writtenKeys) {
+      while (!(await this.perform(prng.pick(endpoints), history.begin([key], [])))) {
+        if (performance.now() > deadlineMs) throw new Finding('stuck', `the key ${key} of a transaction stays locked`);
+        await pause(RECONNECT_MS);
+      }
+    }
+    const anomaly = history.findAnomaly();
+    if (anomaly !== undefined) throw new Finding('violation', `transactions are not strictly serializable: ${anomaly}`);
+    return history.transactions.filter(({ outcome }) => outcome === 'done').length;
+  }
+
+  /** Returns whether the transaction has been acknowledged. Nothing is sent twice: a failure ends the connection. */
+  private async perform(address: string, transaction: AppendTransaction): Promise<boolean> {
+    const options = { retryStrategy: () => null, enableReadyCheck: false, commandTimeout: COMMAND_TIMEOUT_MS };
+    // A connection error also fails the command in flight.
+    const client = this.open.get(address) ?? new Redis(`redis://${address}`, options).on('error', () => undefined);
+    this.open.set(address, client);
+    try {
+      const replies = await this.send(client, transaction);
+      if (replies === undefined) transaction.outcome = 'not-done';
+      else this.history.onDone(transaction, replies);
+      return replies !== undefined;
+    } catch (error) {
+      if (error instanceof Error && error instanceof ReplyError && errorOfReply(error.message).outcome === 'not-done')
+        transaction.outcome = 'not-done';
+      client.disconnect();
+      this.open.delete(address);
+      return false;
+    }
+  }
+
+  /** Returns undefined if a watched key has changed. */
+  private async send(client: Redis, transaction: AppendTransaction): Promise<readonly unknown[] | undefined> {
+    const commands = commandsOf(transaction);
+    const keys = [...transaction.reads, ...transaction.writes];
+    if (commands.every(([name]) => name === 'get')) return client.mget(keys);
+    if (this.prng.chance(1, 3))
+      return (await client.eval(
+        APPEND_SCRIPT,
+        keys.length,
+        ...keys,
+        ...commands.map((words) => words.join('|')),
+      )) as unknown[];
+    if (this.prng.chance(1, 2)) await client.watch(keys);
+    return (await client.multi(commands).exec())?.map(([error, reply]) => {
+      if (error !== null) throw error;
+      return reply;
+    });
+  }
+}

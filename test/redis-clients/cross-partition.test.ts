@@ -1,0 +1,155 @@
+/** Tests commands, transactions and scripts whose keys are in several partitions, at the plain port of an ecc cluster. */
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import type { ProcessCluster } from '../support/process-cluster.js';
+import { startUnhurried } from './redis-cluster.js';
+
+let cluster: ProcessCluster;
+let redis: Redis;
+const opened: Redis[] = [];
+
+function connect(node = 0, db = 0): Redis {
+  const client = new Redis(`redis://${cluster.planOf(`n${1 + (node % 3)}`).redis}`, { db });
+  opened.push(client);
+  return client;
+}
+
+const times = <Item>(length: number, make: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => make(i));
+
+beforeAll(async () => {
+  cluster = await startUnhurried({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
+  redis = connect();
+});
+beforeEach(async () => void (await redis.flushall()));
+afterAll(async () => {
+  for (const client of opened) client.disconnect();
+  await cluster.stop();
+});
+
+test('readers see no half of a transfer, whether it uses MULTI, WATCH or a script', async () => {
+  const accounts = times(12, (i) => `account:${i}`);
+  await redis.mset(accounts.flatMap((account) => [account, '100']));
+  const transfers: readonly ((client: Redis, from: string, to: string) => Promise<unknown>)[] = [
+    (client, from, to) => client.multi().decr(from).incr(to).exec(),
+    (client, from, to) => client.eval("redis.call('DECR', KEYS[1]) redis.call('INCR', ARGV[1])", 1, from, to),
+    async (client, from, to) => {
+      await client.watch(from, to);
+      const [a = 0, b = 0] = (await client.mget(from, to)).map(Number);
+      return client
+        .multi()
+        .set(from, a - 7)
+        .set(to, b + 7)
+        .exec();
+    },
+  ];
+  let writers = 6;
+  const sums = new Set<number>();
+  await Promise.all([
+    ...times(writers, async (lane) => {
+      const client = connect(lane);
+      for (let i = lane; i < lane + 45; i++)
+        await transfers[i % 3]?.(client, `account:${i % 12}`, `account:${(i + 1 + 2 * lane) % 12}`);
+      writers--;
+    }),
+    ...times(2, async (lane) => {
+      const client = connect(lane);
+      for (let isLast = false; !isLast;) {
+        isLast = writers === 0;
+        sums.add((await client.mget(accounts)).reduce((sum, value) => sum + Number(value), 0));
+      }
+    }),
+  ]);
+  expect([...sums]).toEqual([1_200]);
+});
+
+test('large collections give the replies that they give within one partition', async () => {
+  const [spread, together] = await Promise.all(
+    [redis, connect(1, 8)].map(async (client) => {
+      const members = times(3_000, (i) => `member:${i}`);
+      await client.rpush('list', ...members);
+      await client.sadd('set', ...members);
+      await client.hset('hash', ...members.flatMap((member) => [member, '1']));
+      await client.zadd('zset', ...members.flatMap((member, i) => [(i * 7) % 1_000, member]));
+      await client.pipeline(times(300, (i) => ['xadd', 'stream', `${i + 1}-0`, 'field', 'value'])).exec();
+      await client.xgroup('CREATE', 'stream', 'group', '100');
+      await client.set('string', 'x'.repeat(100_000));
+      const commands = [
+        ...times(60, (i) => `hincrby hash member:${i * 53} 2`),
+        ...times(60, (i) => `zincrby zset 500 member:${i * 53}`),
+        ...['lrange list 1400 1600', 'lmove list other left right', 'lrem list 0 member:77', 'smove set few member:5'],
+        ...['xreadgroup group group me count 50 streams stream >', 'xack stream group 120-0', 'append string y'],
+        ...[
+          'zunionstore union 2 zset few',
+          'rename hash renamed',
+          'zremrangebyscore zset 10 20',
+          'getrange string -3 -1',
+        ],
+        ...['zrange union 100 300', 'zrange zset 0 -1 withscores', 'hmget renamed member:53 member:54', 'exists hash'],
+      ].map((line) => line.split(' '));
+      // With WATCH there is no fallback that could hide a refusal.
+      await client.watch('unrelated');
+      const replies = await client.multi(commands).exec();
+      expect(replies?.flatMap(([error]) => error ?? [])).toEqual([]);
+      return [replies, await client.pipeline(commands.slice(-5)).exec(), await client.xpending('stream', 'group')];
+    }),
+  );
+  expect(spread).toEqual(together);
+});
+
+test('a script that chooses keys and members at random finishes, and applies what it returns', async () => {
+  await redis.sadd('pool', ...times(5_000, (i) => `member:${i}`));
+  const script = `local key, member = 'choice:' .. math.random(1e9), redis.call('SPOP', 'pool')
+    redis.call('SET', key, member) return {key, member}`;
+  const [key = '', member = ''] = (await redis.eval(script, 1, 'first')) as string[];
+  expect([await redis.get(key), await redis.sismember('pool', member), await redis.dbsize()]).toEqual([member, 0, 2]);
+});
+
+test('a script may delete thousands of keys that it finds in a set', async () => {
+  const keys = times(3_000, (i) => `cached:${i}`);
+  await redis.mset(keys.flatMap((key) => [key, 'value']));
+  await redis.sadd('index', ...keys);
+  const script = `local count = 0
+    for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do count = count + redis.call('DEL', key) end return count`;
+  expect(await redis.eval(script, 1, 'index')).toBe(3_000);
+  expect(await redis.dbsize()).toBe(1);
+});
+
+test('expiry times are kept, changed and moved exactly', async () => {
+  const atMs = Date.now() + 3_600_000;
+  for (const key of ['kept', 'changed', '{a}moved', 'copied'])
+    await redis.multi().hset(key, 'f', 1).pexpireat(key, atMs).exec();
+  await redis
+    .multi()
+    .get('first')
+    .hset('kept', 'g', 2)
+    .pexpireat('changed', atMs + 5)
+    .rename('{a}moved', '{a}near')
+    .rename('copied', 'far')
+    .exec();
+  const found = await Promise.all(['kept', 'changed', '{a}near', 'far', 'copied'].map((key) => redis.pexpiretime(key)));
+  expect(found).toEqual([atMs, atMs + 5, atMs, atMs, -2]);
+});
+
+test('blocked clients pass elements along a chain of lists', async () => {
+  const moved = connect(1).blmove('incoming', 'processing', 'LEFT', 'RIGHT', 0);
+  const popped = connect(2).blpop('urgent', 'processing', 0);
+  await redis.multi().set('body', 'text').rpush('incoming', 'job').exec();
+  expect([await moved, await popped]).toEqual(['job', ['processing', 'job']]);
+});
+
+test('commands above the limits run key by key, and a watched transaction is refused whole', async () => {
+  const keys = times(5, (i) => `large:${i}`);
+  const value = 'v'.repeat(600_000);
+  await redis.mset(keys.flatMap((key) => [key, value]));
+  expect((await redis.mget(keys)).map((found) => found?.length)).toEqual(keys.map(() => value.length));
+  await redis.watch('small');
+  await expect(redis.multi([['set', 'small', '1'], ...keys.map((key) => ['get', key])]).exec()).rejects.toThrow(
+    /nothing was changed/,
+  );
+  expect([await redis.exists('small'), await redis.del(keys)]).toEqual([0, 5]);
+});
+
+test('a large element does not block a consumer of several lists', async () => {
+  await redis.rpush('second', 'e'.repeat(3_000_000));
+  expect((await redis.blpop('first', 'second', 0))?.[1].length).toBe(3_000_000);
+});

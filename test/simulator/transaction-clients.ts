@@ -1,0 +1,130 @@
+/**
+ * Runs clients whose commands, transactions and scripts use keys of any partitions. Their history must be strictly
+ * serializable, and every key must be readable again once all faults have healed (docs/internals/transactions.md).
+ */
+import { assert } from '../../src/base/assert.js';
+import { fromLatin1, toLatin1 } from '../../src/base/bytes.js';
+import { DcacheError } from '../../src/base/errors.js';
+import type { Prng } from '../../src/base/prng.js';
+import { requestFor } from '../../src/redis/exec/program-retries.js';
+import { decodeReplies, encodeCommands, encodeProgram } from '../../src/redis/scripts/program.js';
+import type { KvReply, KvRequest } from '../../src/store/requests.js';
+import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
+import { decodeReply } from '../support/redis-replies.js';
+import { pause } from './administrator.js';
+import { askLife } from './queues/queue-node.js';
+import type { World } from './world.js';
+
+const MAX_THINK_MS = 120;
+const POLL_MS = 100;
+
+export class TransactionClients {
+  /** What the end of the run still waits for. */
+  problem: string | undefined;
+  private readonly world: World;
+  private readonly prng: Prng;
+  private readonly history = new AppendHistory('log');
+  private lanes: readonly Promise<void>[] = [];
+  private isStopped = false;
+
+  constructor(world: World, prng: Prng) {
+    this.world = world;
+    this.prng = prng;
+  }
+
+  start(): void {
+    const { workload, ecc } = this.world.parameters;
+    this.lanes = Array.from({ length: ecc === undefined ? 0 : workload.transactionClients }, () => this.work());
+  }
+
+  async finish(): Promise<void> {
+    const { world, history } = this;
+    this.isStopped = true;
+    if (this.lanes.length === 0) return;
+    this.problem = 'a transaction waits for its reply';
+    await Promise.all(this.lanes);
+    this.problem = 'a key of a transaction stays locked';
+    await Promise.all(
+      history.writtenKeys.map(async (key) => {
+        while (!(await this.perform(history.begin([key], [])))) await pause(world, POLL_MS);
+      }),
+    );
+    this.problem = undefined;
+    if (!this.keepsAllWrites) return;
+    const anomaly = history.findAnomaly();
+    if (anomaly !== undefined) world.invariants.fail('transactions are strictly serializable', anomaly);
+    else world.reach.count('transaction histories found serializable');
+  }
+
+  /** Eviction, a declared loss and a rollback to the journals all remove acknowledged writes. */
+  private get keepsAllWrites(): boolean {
+    const { parameters, mode } = this.world;
+    const evicts = parameters.memoryRules.some(
+      ({ maxBytes, policy }) => maxBytes < Infinity && policy !== 'noeviction',
+    );
+    return !evicts && parameters.ecc?.loss === undefined && mode.counts()['partitions with entries undone'] === 0;
+  }
+
+  private async work(): Promise<void> {
+    while (!this.isStopped) {
+      await this.perform(this.history.beginRandom(this.prng));
+      await pause(this.world, this.prng.between(1, MAX_THINK_MS));
+    }
+  }
+
+  /** Returns whether the transaction has been acknowledged. */
+  private async perform(transaction: AppendTransaction): Promise<boolean> {
+    const { nodes, trace, time } = this.world;
+    const { life } = this.prng.pick(nodes);
+    const request = this.requestOf(transaction);
+    const reply = life?.alive === true ? await askLife(life, request) : undefined;
+    const replies = reply === undefined || reply instanceof DcacheError ? undefined : repliesIn(reply);
+    if (replies !== undefined) this.history.onDone(transaction, replies);
+    else if (!(reply instanceof DcacheError) || reply.outcome === 'not-done') transaction.outcome = 'not-done';
+    trace.record(
+      time.nowMs,
+      'transactions',
+      transaction.outcome,
+      transaction.id,
+      `${transaction.reads.join()} ${transaction.writes.join()}`,
+    );
+    return replies !== undefined;
+  }
+
+  private requestOf(transaction: AppendTransaction): KvRequest {
+    const { reads, writes } = transaction;
+    const commands = commandsOf(transaction);
+    // The first key decides where the transaction is coordinated.
+    const keys = (this.prng.chance(1, 2) ? [...reads, ...writes] : [...writes, ...reads]).map(fromLatin1);
+    const [key] = keys;
+    const readsOnly = writes.length === 0;
+    if (key !== undefined && keys.length === 1 && commands[0]?.[0] === 'get') return { type: 'get', key };
+    if (this.prng.chance(2, 3)) {
+      const program = encodeCommands({
+        watched: [],
+        commands: commands.map((words) => words.map(fromLatin1)),
+        protocol: 2,
+      });
+      return requestFor(keys, { program, readsOnly });
+    }
+    // The script first touches every key, so that a cluster version that refuses them leaves no effect.
+    const text = fromLatin1(`redis.call('EXISTS', '${[...reads, ...writes].join("', '")}') ${APPEND_SCRIPT}`);
+    const args = commands.map((words) => fromLatin1(words.join('|')));
+    const scope = { database: 0, isCluster: false, declared: 1, prefixes: [] };
+    return requestFor(keys.slice(0, 1), { program: encodeProgram({ text, args, protocol: 2, scope }), readsOnly });
+  }
+}
+
+/** Returns undefined if the cluster version does not allow the script yet. */
+function repliesIn(reply: KvReply): readonly unknown[] | undefined {
+  if (reply.type === 'get') return [reply.value && toLatin1(reply.value)];
+  assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'a program is answered with replies');
+  const replies = decodeReplies(reply.encodedReply);
+  assert(typeof replies === 'object', 'a small transaction is executed');
+  const text =
+    'refused' in replies ? toLatin1(replies.refused) : `*${replies.length}\r\n${replies.map(toLatin1).join('')}`;
+  if (text.startsWith('-CROSSSLOT')) return undefined;
+  const decoded = decodeReply(text);
+  assert(Array.isArray(decoded) && !text.includes('\n-'), text);
+  return decoded as readonly unknown[];
+}
