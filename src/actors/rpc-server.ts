@@ -22,14 +22,8 @@ import { openCursor, sealCursor } from '../service/sealed-cursor.js';
 import type { TopologyUpdates } from '../service/topology.js';
 import { checkRequest } from '../store/commands/commands.js';
 import { type MarkedCounts, NONE_MARKED, sumOfCounts } from '../store/databases.js';
-import {
-  type Caller,
-  checkValueBytes,
-  type GetReply,
-  type GetRequest,
-  type KvRequest,
-  type ScanEntry,
-} from '../store/requests.js';
+import { checkValueBytes } from '../store/request-checks.js';
+import type { Caller, GetReply, GetRequest, KvRequest, ScanEntry } from '../store/requests.js';
 import type { ScanReply } from '../store/scan/scan-page.js';
 import { type FastRequest, isScripted } from '../store/scripts.js';
 import type { DataPlane } from './data/data-plane.js';

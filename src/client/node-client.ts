@@ -12,11 +12,12 @@ import { SessionClient } from '../grpc/session/session-client.js';
 import { Backoff } from '../net/backoff.js';
 import type { LinkEnd } from '../net/link.js';
 import { timeoutError } from '../net/request-outcomes.js';
+import { requestBytes } from '../store/request-sizes.js';
 import { nowMs, queueMicrotask, setTimeout } from '../system/real-timers.js';
 import type { Dialer } from '../security/dialer.js';
 import type { DcacheError } from '../base/errors.js';
 import type { Topology } from '../service/topology.js';
-import { type Caller, isWrite, type KvReply, type KvRequest, requestBytes } from '../store/requests.js';
+import { type Caller, isWrite, type KvReply, type KvRequest } from '../store/requests.js';
 import { InFlightKeys, slotBucketOf, type Touch } from './in-flight-keys.js';
 
 /** A link has no backpressure, so requests beyond these limits use the Session, which has. */

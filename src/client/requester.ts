@@ -5,6 +5,7 @@
  * reads are retried, since a write could reappear after another client's later write.
  */
 import { Backoff } from '../net/backoff.js';
+import { largeValueOf } from '../store/request-sizes.js';
 import { onAbort } from '../system/abort-listeners.js';
 import { SilentAddress } from '../grpc/channel.js';
 import { abortError } from '../net/request-outcomes.js';
@@ -13,7 +14,7 @@ import { clearTimeout, nowMs, setTimeout } from '../system/real-timers.js';
 import { toLatin1 } from '../base/bytes.js';
 import { asDcacheError, DcacheError, UnsafeAddress } from '../base/errors.js';
 import { checkRequest } from '../store/commands/commands.js';
-import { isWrite, type KvReply, type KvRequest, largeValueOf } from '../store/requests.js';
+import { isWrite, type KvReply, type KvRequest } from '../store/requests.js';
 import { Connections } from './connections.js';
 import type { LossEvent } from './loss-watch.js';
 import type { NodeClient } from './node-client.js';

@@ -8,14 +8,8 @@ import { releaseOf } from '../cluster/cluster-version.js';
 import type { AuthContext } from '../service/access.js';
 import type { Ask, KvAnswer } from '../service/ask.js';
 import { isOfVersion2 } from '../store/commands/commands.js';
-import {
-  type Caller,
-  isAboutCollection,
-  isAboutHash,
-  isOversized,
-  type KvRequest,
-  requestBytes,
-} from '../store/requests.js';
+import { isOversized, requestBytes } from '../store/request-sizes.js';
+import { type Caller, isAboutCollection, isAboutHash, type KvRequest } from '../store/requests.js';
 import { isScripted } from '../store/scripts.js';
 import { type Feature, FEATURE_VERSIONS, type Features } from './features.js';
 import { emulateWithOldRequests } from './old-request-emulation.js';

@@ -5,7 +5,8 @@
  */
 import { LIMITS } from '../base/limits.js';
 import { fieldBytes } from './hashes/fields.js';
-import { type KeyRequest, requestBytes } from './requests.js';
+import { requestBytes } from './request-sizes.js';
+import type { KeyRequest } from './requests.js';
 
 /** A sorted set writes a member in its page and in its index. */
 const COPIES = 2;

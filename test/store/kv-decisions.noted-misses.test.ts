@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { NotedMisses } from '../../src/store/kv-decisions.js';
+import { NotedMisses } from '../../src/store/noted-misses.js';
 import { ALWAYS, FOREVER, type WriteRequest } from '../../src/store/requests.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);

@@ -4,7 +4,8 @@ import type { Forwarder } from '../../src/actors/data/request-router.js';
 import { asDcacheError, type DcacheError } from '../../src/base/errors.js';
 import type { KvPlane } from '../../src/actors/rpc-server.js';
 import { answerTo } from '../../src/service/ask.js';
-import { type Caller, type KvReply, type KvRequest, requestBytes } from '../../src/store/requests.js';
+import { requestBytes } from '../../src/store/request-sizes.js';
+import type { Caller, KvReply, KvRequest } from '../../src/store/requests.js';
 
 /** As `ask` of a plane. Rejects with a DcacheError. */
 export type Execute = (

@@ -10,8 +10,9 @@ import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { type Caller, type KvReply, type KvRequest, releaseReply, requestBytes } from '../../store/requests.js';
 import { isMessage } from '../../store/scripts.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import { type Caller, type KvReply, type KvRequest, releaseReply } from '../../store/requests.js';
 import { NO_INVALIDATIONS } from '../../store/watch/invalidations.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 

@@ -12,14 +12,8 @@ import { writesLargeElements } from '../../store/atomic-limit.js';
 import { withLastDeletes } from '../../store/log/last-deletes.js';
 import type { LogTime } from '../../store/log/log-clock.js';
 import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
-import {
-  type Caller,
-  type KeyEvent,
-  type KeyRequest,
-  type KvReply,
-  type KvRequest,
-  requestBytes,
-} from '../../store/requests.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { Caller, KeyEvent, KeyRequest, KvReply, KvRequest } from '../../store/requests.js';
 import { isLongScript, type ScriptEngine } from '../../store/scripts.js';
 import type { LongScripts } from '../data/long-scripts.js';
 import { type PendingScript, scriptReply, type UnloggedScripts } from './unlogged-scripts.js';

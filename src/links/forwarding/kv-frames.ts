@@ -4,7 +4,8 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { LinkLimits } from '../../net/link.js';
-import { type KvRequest, requestBytes } from '../../store/requests.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { KvRequest } from '../../store/requests.js';
 import { isLongScript } from '../../store/scripts.js';
 import { FrameCollector } from '../../net/frame-collector.js';
 import { itemsIn } from '../../net/frame.js';

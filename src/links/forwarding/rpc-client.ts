@@ -5,7 +5,8 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { RpcChannel, type RpcCall, GRACE_MS } from '../../net/rpc-channel.js';
-import { type Caller, type KvRequest, requestBytes } from '../../store/requests.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { Caller, KvRequest } from '../../store/requests.js';
 import { Link, type LinkProtocol, type LinkEnd, type DialOptions, SOCKET_SHARE_BYTES } from '../../net/link.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../net/frame.js';
 import { brokenError, timeoutError } from '../../net/request-outcomes.js';

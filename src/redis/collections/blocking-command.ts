@@ -1,8 +1,8 @@
 /** Implements blocking commands, which wait until a key has data. In scripts and transactions they do not block. */
 import { DcacheError } from '../../base/errors.js';
 import type { Finding } from '../../service/waiting/waits.js';
-import { isStorableKey } from '../../store/requests.js';
 import { canBeAtomic, countFallback } from '../exec/atomicity.js';
+import { isStorableKey } from '../../store/request-checks.js';
 import {
   type Command,
   CommandError,

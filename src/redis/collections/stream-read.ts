@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.js';
 import { mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
-import { isStorableKey } from '../../store/requests.js';
+import { isStorableKey } from '../../store/request-checks.js';
 import { entryBytes, lastIdIn, STATE_NAME, Stream } from '../../types/stream.js';
 import type { Consumer } from '../../types/stream-consumers.js';
 import type { Group } from '../../types/stream-group.js';

@@ -6,7 +6,8 @@ import type { KvAnswer } from '../../service/ask.js';
 import { isForNoNumber } from '../../store/commands/increment.js';
 import type { Keyspace, RequestOfType } from '../../store/keyspace.js';
 import { parseDecimal } from '../../store/number-values.js';
-import { ALWAYS, checkKey, FOREVER, type Condition, type KeyRequest, type Lifetime } from '../../store/requests.js';
+import { checkKey } from '../../store/request-checks.js';
+import { ALWAYS, FOREVER, type Condition, type KeyRequest, type Lifetime } from '../../store/requests.js';
 import {
   ALL_KEYS,
   arg,

@@ -1,6 +1,6 @@
 /** Implements MULTI and its related commands. exec/transaction.ts executes what they have queued. */
 import { LIMITS } from '../../base/limits.js';
-import { isStorableKey } from '../../store/requests.js';
+import { isStorableKey } from '../../store/request-checks.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../exec/command.js';
 import { databaseBehind } from '../exec/database-number.js';
 import { forEachKey } from '../exec/multi-key.js';

@@ -5,7 +5,8 @@
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Ask } from '../../service/ask.js';
-import { isStorableKey, type KeyReply, type KeyRequest, type SeenKey } from '../../store/requests.js';
+import { isStorableKey } from '../../store/request-checks.js';
+import type { KeyReply, KeyRequest, SeenKey } from '../../store/requests.js';
 import { CommandError } from './command.js';
 import { replyFrom, requestsOf } from './direct-command.js';
 import { failureReply } from '../resp/error-replies.js';

@@ -12,15 +12,9 @@ import { namesOf } from '../../store/commands/change-hash.js';
 import { nameOf } from '../../store/databases.js';
 import type { AnswerTo, CollectionFields, Keyspace, OpenCollection, RequestOfType } from '../../store/keyspace.js';
 import type { KeyListener, TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
-import {
-  checkKey,
-  type EventClass,
-  isStorableKey,
-  type KeyEvent,
-  type KeyReply,
-  type KeyRequest,
-  requestBytes,
-} from '../../store/requests.js';
+import { checkKey, isStorableKey } from '../../store/request-checks.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { EventClass, KeyEvent, KeyReply, KeyRequest } from '../../store/requests.js';
 import type { BuiltKeys } from '../../store/scripts.js';
 import { eventsOf } from '../../store/watch/key-events.js';
 import { unsupportedReason } from '../commands/unsupported-commands.js';

@@ -1,4 +1,5 @@
 /** Orders the requests of one connection that name the same key. */
+import { fnv1a } from '../../base/fnv.js';
 
 export type Touch = 'reads' | 'writes';
 
@@ -168,8 +169,6 @@ const WRITTEN = -1;
 
 /** Hashes a key's bytes with FNV-1a. */
 export function keyHash(key: Uint8Array): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] ?? 0), 0x01000193);
   // A small integer, which needs no memory of its own.
-  return hash & 0x3fffffff;
+  return fnv1a(key) & 0x3fffffff;
 }

@@ -11,7 +11,8 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { atomicLimit } from '../../store/atomic-limit.js';
-import { type KeyRequest, requestBytes, type Script } from '../../store/requests.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { KeyRequest, Script } from '../../store/requests.js';
 import { asLongProgram, isLongScript, type ScriptedTransaction } from '../../store/scripts.js';
 import {
   isTooMuch,

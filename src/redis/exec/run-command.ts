@@ -4,7 +4,9 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { ITEMS_A_PIECE } from '../../base/paced.js';
-import { isStorableKey, isWrite, requestBytes } from '../../store/requests.js';
+import { isStorableKey } from '../../store/request-checks.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import { isWrite } from '../../store/requests.js';
 import type { Reply } from '../resp/replies.js';
 import { decodeReplies } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';

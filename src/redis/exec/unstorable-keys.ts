@@ -5,7 +5,8 @@
 import { DcacheError } from '../../base/errors.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
-import { isStorableKey, type KeyRequest } from '../../store/requests.js';
+import { isStorableKey } from '../../store/request-checks.js';
+import type { KeyRequest } from '../../store/requests.js';
 import type { CommandFacts } from './command-facts.js';
 
 /** Commands that name no storable key can run anywhere, and run where this one is. */

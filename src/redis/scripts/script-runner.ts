@@ -22,7 +22,8 @@ import { transactionRefusal, withoutLastDeletes } from '../../store/commands/tra
 import { nameOf } from '../../store/databases.js';
 import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
 import { TransactionOverlay, type ReadKey } from '../../store/overlay/transaction-overlay.js';
-import { type KeyEvent, type KeyRequest, requestBytes, type Script, type SeenKey } from '../../store/requests.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { KeyEvent, KeyRequest, Script, SeenKey } from '../../store/requests.js';
 import {
   type BuiltKeys,
   KeyNeeded,

@@ -1,7 +1,8 @@
 /** This module implements partial updates of a value: `append` writes after its end, and `overwrite` from an offset. */
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { checkKey, checkValueBytes, checkWhole, rejected, type Rejection } from '../requests.js';
+import { checkKey, checkValueBytes, checkWhole } from '../request-checks.js';
+import { rejected, type Rejection } from '../requests.js';
 import type { ValueWriteCommand } from './command.js';
 
 const KIND = { append: 5, overwrite: 13 } as const;

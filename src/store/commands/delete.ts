@@ -1,4 +1,4 @@
-import { checkKey } from '../requests.js';
+import { checkKey } from '../request-checks.js';
 import type { ValueWriteCommand } from './command.js';
 import { checkCondition, conditionHolds, decodeCondition, encodeCondition } from './write-options.js';
 

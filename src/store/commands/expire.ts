@@ -1,5 +1,6 @@
 import { MalformedBytes } from '../../base/byte-reader.js';
-import { checkKey, LIFETIME_CONDITIONS } from '../requests.js';
+import { checkKey } from '../request-checks.js';
+import { LIFETIME_CONDITIONS } from '../requests.js';
 import type { ValueWriteCommand, RequestOf } from './command.js';
 import { checkLifetime, decodeLifetime, encodeLifetime, expiryOf, mayEndAt, storedExpiry } from './write-options.js';
 

@@ -5,7 +5,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { ALL_DATABASES } from '../databases.js';
 import { FIRST_TAG } from '../index/hash-index.js';
-import { checkWhole, invalid } from '../requests.js';
+import { checkWhole, invalid } from '../request-checks.js';
 import type { Command, LoggedCommand, RequestOf } from './command.js';
 
 const KIND = { flush: 6, 'flush-database': 30 } as const;

@@ -1,5 +1,5 @@
 import { packedLength } from '../../compression/value-packer.js';
-import { checkKey, checkValueBytes } from '../requests.js';
+import { checkKey, checkValueBytes } from '../request-checks.js';
 import type { FragmentRun } from '../segments/values.js';
 import type { ValueWriteCommand } from './command.js';
 import {

@@ -8,16 +8,9 @@ import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
-import {
-  checkKey,
-  checkWhole,
-  invalid,
-  type KeyRequest,
-  rejected,
-  type Rejection,
-  requestBytes,
-  type SeenKey,
-} from '../requests.js';
+import { checkKey, checkWhole, invalid } from '../request-checks.js';
+import { requestBytes } from '../request-sizes.js';
+import { type KeyRequest, rejected, type Rejection, type SeenKey } from '../requests.js';
 import { isLongScript } from '../scripts.js';
 import { RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { StoreKeys, RequestOf, WriteCommand } from './command.js';

@@ -4,8 +4,9 @@ import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import type { ByteWriter } from '../../base/byte-writer.js';
 import { LIMITS } from '../../base/limits.js';
 import type { LogTime } from '../log/log-clock.js';
+import { checkWhole } from '../request-checks.js';
 import { MAX_48_BITS } from '../segments/record.js';
-import { ALWAYS, checkWhole, type Condition, FOREVER, type Lifetime, type LifetimeCondition } from '../requests.js';
+import { ALWAYS, type Condition, FOREVER, type Lifetime, type LifetimeCondition } from '../requests.js';
 
 /** The state that a write is decided on: the newest unexpired value of its key. */
 export interface Present {

@@ -7,6 +7,7 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
+import { fnv1a } from '../../base/fnv.js';
 import { ALWAYS, type KeyRequest } from '../requests.js';
 import type { KvStore } from '../store.js';
 
@@ -80,7 +81,6 @@ function filterOf(deletes: Uint8Array): Uint8Array {
 
 /** Returns the filter bit of a key, using FNV-1a. */
 function bitOf(bytes: Uint8Array, from: number, to: number): number {
-  let hash = 0x811c9dc5;
-  for (let at = from; at < to; at++) hash = Math.imul(hash ^ (bytes[at] ?? 0), 0x01000193);
+  const hash = fnv1a(bytes, from, to);
   return (hash ^ (hash >>> 24)) & (FILTER_BITS - 1);
 }

@@ -16,8 +16,8 @@ import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { decodeWrite, encodeWrite, isOfVersion2 } from '../commands/commands.js';
 import type { EvictionPolicy, MemoryRules } from '../reclaim/memory-cap.js';
+import { requestBytes } from '../request-sizes.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
-import { requestBytes } from '../requests.js';
 
 /** The newest format. It is written only with a clock offset, which needs cluster version 7. */
 const FORMAT = 5;

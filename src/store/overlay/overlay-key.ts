@@ -10,9 +10,9 @@ import type { ValueKeys } from '../commands/command.js';
 import { partOf } from '../commands/get.js';
 import type { Present } from '../commands/write-options.js';
 import { nameOf } from '../databases.js';
+import { checkKey } from '../request-checks.js';
 import {
   ALWAYS,
-  checkKey,
   FOREVER,
   type GetRequest,
   type KeyRequest,

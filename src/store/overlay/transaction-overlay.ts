@@ -13,10 +13,10 @@ import { VALUE_WRITES } from '../commands/key-commands.js';
 import { timeLeftMs } from '../commands/write-options.js';
 import { encodeAny } from '../hashes/hash-answers.js';
 import type { CollectionFields, OpenCollection } from '../keyspace.js';
+import { isStorableKey } from '../request-checks.js';
 import {
   type GetRequest,
   type HashChange,
-  isStorableKey,
   type KeyReply,
   type KeyRequest,
   rejected,

@@ -6,6 +6,7 @@
  * The table is not replicated. A watcher registers at the key's primary, and moves when the primary changes.
  */
 import { toLatin1 } from '../../base/bytes.js';
+import { fnv1a } from '../../base/fnv.js';
 import type { EventClass, KeyEvent } from '../requests.js';
 import { NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 
@@ -109,7 +110,5 @@ export class KeyWatch {
 
 /** Returns the FNV-1a hash, truncated to a small integer that needs no heap allocation. */
 function hashOf(key: Uint8Array): number {
-  let hash = 0x811c9dc5;
-  for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
-  return hash & 0x3fffffff;
+  return fnv1a(key) & 0x3fffffff;
 }

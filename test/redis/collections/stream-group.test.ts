@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
-import { requestBytes } from '../../../src/store/requests.js';
+import { requestBytes } from '../../../src/store/request-sizes.js';
 import { runs } from '../../support/effort.js';
 import { CommandsOnAStore } from './commands-on-a-store.js';
 

@@ -155,7 +155,7 @@ export const MUTATIONS = [
   {
     name: 'miss-kept-over-a-write',
     breaks: 'I14: whoever writes to a key ends what was noted of its miss',
-    file: 'src/store/kv-decisions.ts',
+    file: 'src/store/noted-misses.ts',
     find: "else if (write.type !== 'get' && write.type !== 'inspect') this.forget(write.key);",
     put: '',
   },

@@ -2,8 +2,9 @@
 import type { PreparedChange } from '../../../store/commands/change-hash.js';
 import { writeEdit } from '../../../store/hashes/hash-edits.js';
 import type { RequestOfType } from '../../../store/keyspace.js';
-import { KvDecisions, NotedMisses } from '../../../store/kv-decisions.js';
+import { KvDecisions } from '../../../store/kv-decisions.js';
 import type { ValueWrite } from '../../../store/log/logged-writes.js';
+import { NotedMisses } from '../../../store/noted-misses.js';
 import type {
   KeyRequest,
   KeyWrite,

@@ -5,7 +5,8 @@
 import { bytesEqual } from '../../../base/bytes.js';
 import { slotOf } from '../../../cluster/slots.js';
 import type { ReadKey } from '../../../store/overlay/transaction-overlay.js';
-import { type KeyRequest, type KeyWrite, type KvReply, type KvRequest, requestBytes } from '../../../store/requests.js';
+import { requestBytes } from '../../../store/request-sizes.js';
+import type { KeyRequest, KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
 import {
   type BuiltKeys,
   isLongScript,

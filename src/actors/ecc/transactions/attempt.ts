@@ -8,7 +8,8 @@ import { LIMITS } from '../../../base/limits.js';
 import { Prng } from '../../../base/prng.js';
 import { CLOCK_TOLERANCE_MS } from '../../../store/log/log-clock.js';
 import type { RemoteKeys } from '../../../store/overlay/overlay-key.js';
-import { type KeyEvent, type KeyRequest, requestBytes } from '../../../store/requests.js';
+import { requestBytes } from '../../../store/request-sizes.js';
+import type { KeyEvent, KeyRequest } from '../../../store/requests.js';
 import {
   isLongScript,
   type ScriptAnswer,
