@@ -15,6 +15,8 @@ export interface Fields {
   get(name: string): Uint8Array | undefined;
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;
+  /** Announces fields that will be read next. It is set only where each read costs a round trip. */
+  readonly readAhead?: ((names: readonly string[]) => void) | undefined;
 }
 
 /** The fields in which a list, sorted set or stream is stored. */

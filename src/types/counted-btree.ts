@@ -149,6 +149,7 @@ export class CountedBTree {
         place += count;
         if (place === end || found.bytes >= BYTES_A_PIECE) return place === end;
         if (above === undefined || next === above.page.length) break;
+        if (next === above.index + 1) this.store.readAhead?.(leafNames(above.page, next, end - place));
         page = this.child(above.page, next, 0);
         index = 0;
       }
@@ -536,6 +537,14 @@ export class CountedBTree {
   private firstOf(page: Page, level: number): Uint8Array {
     return level === 0 ? page.element(0).subarray(0, this.keyBytes) : page.firstAt(0);
   }
+}
+
+/** Returns the fields of the leaves from `first` on that hold `count` elements. */
+function leafNames(branch: Page, first: number, count: number): string[] {
+  const names: string[] = [];
+  for (let index = first, left = count; left > 0 && index < branch.length; left -= branch.countAt(index++))
+    names.push(PAGE_FIELD + branch.numberAt(index));
+  return names;
 }
 
 /** @param count The number of elements below the branch. */

@@ -153,3 +153,13 @@ test('a large element does not block a consumer of several lists', async () => {
   await redis.rpush('second', 'e'.repeat(3_000_000));
   expect((await redis.blpop('first', 'second', 0))?.[1].length).toBe(3_000_000);
 });
+
+test('a script reads a long range of a list that is too large to fetch, and the list can be renamed', async () => {
+  const elements = times(12_000, (i) => `${i}`.padEnd(100));
+  await redis.rpush('second', ...elements);
+  const script = "return redis.call('LRANGE', KEYS[2], 5000, 6499)";
+  expect(await redis.eval(script, 2, 'first', 'second')).toEqual(elements.slice(5_000, 6_500));
+  await redis.set('first', 'occupied');
+  expect([await redis.renamenx('second', 'first'), await redis.rename('second', 'first')]).toEqual([0, 'OK']);
+  expect([await redis.keys('*'), await redis.llen('first'), await redis.ttl('first')]).toEqual([['first'], 12_000, -1]);
+});

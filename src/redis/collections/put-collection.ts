@@ -26,18 +26,20 @@ const WHILE_GROWING: Lifetime = { type: 'ttl', ttlMs: 60_000 };
 /**
  * Writes the collection and returns the key's new version. Returns undefined, without any effect, if a key no longer
  * matches `unchanged`.
+ * @param source A key of any partition that must be unchanged too, and is deleted in the same transaction.
  */
 export async function putCollection(
   ask: Ask,
   key: Uint8Array,
   { of, fields, lifetime }: WholeCollection,
   unchanged: readonly SeenKey[],
+  source?: SeenKey,
 ): Promise<number | undefined> {
   const chunks = chunksOf(fields);
   let chunk = chunks.next();
   const first = chunk.done === true ? [] : chunk.value;
   chunk = chunks.next();
-  if (chunk.done === true) {
+  if (chunk.done === true && source === undefined) {
     const requests = [{ type: 'delete', key, condition: ALWAYS } as const, ...adding(key, of, first, lifetime)];
     return (await transact(ask, key, unchanged, requests))?.version;
   }
@@ -52,8 +54,10 @@ export async function putCollection(
     // It may have had to make room for its own fields.
     if (seen?.fieldCount !== count) throw copyEnded();
     const commands = [[Buffer.from('rename'), other, key], commandFor(key, lifetime)];
-    const list = { watched: [seen, ...unchanged], commands, readsOnly: false };
-    const answer = await executeAtomically({ protocol: 2 }, ask, [other, key], list);
+    if (source !== undefined) commands.push([Buffer.from('del'), source.key]);
+    const watched = [seen, ...unchanged, ...(source === undefined ? [] : [source])];
+    const keys = [key, ...watched.map((each) => each.key)];
+    const answer = await executeAtomically({ protocol: 2 }, ask, keys, { watched, commands, readsOnly: false });
     if (Array.isArray(answer)) return (await transact(ask, key, [], []))?.version;
     if (answer !== 'changed')
       throw new DcacheError(

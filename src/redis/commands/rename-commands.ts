@@ -17,7 +17,7 @@ import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, type Condition, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
 import { putCollection } from '../collections/put-collection.js';
 import { executeAtomically } from '../exec/atomic-commands.js';
-import { canBeAtomic, countFallback } from '../exec/atomicity.js';
+import { canBeAtomic, countFallback, spansPartitions } from '../exec/atomicity.js';
 import {
   arg,
   type Command,
@@ -160,14 +160,18 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
         return { type: 'written', bytes: 'refused' in answer ? answer.refused : answer[0]! };
     }
     countFallback(client, 'rename');
-    return transfer.toReply(await inSteps(ask, transfer));
+    return transfer.toReply(await inSteps(ask, transfer, spansPartitions(client)));
   });
 }
 
-/** Performs the transfer non-atomically, one key after the other. */
+/**
+ * Copies the value, and then deletes the source.
+ * @param swapsAtomically Whether a collection may appear under its new name in the transaction that deletes the source.
+ */
 export async function inSteps(
   ask: Ask,
   { from, to, moves, replaces }: Omit<Transfer, 'events' | 'toReply'>,
+  swapsAtomically = false,
 ): Promise<Outcome> {
   /** The copy, if the source has changed since it was made. */
   let outdated: SeenKey | undefined;
@@ -185,6 +189,15 @@ export async function inSteps(
         ? await readInPages(ask, from, of)
         : await valueOf(ask, from, of);
     if (found?.version !== version) continue;
+    if (swapsAtomically && moves && of !== undefined && outdated === undefined) {
+      const fields = 'value' in found ? eachFieldIn(found.value) : found.fields;
+      const copied = { of, fields, lifetime: lifetimeUntil(expiresAtMs) };
+      const seen = { key: from, version, expiresAtMs };
+      if ((await putCollection(ask, to, copied, replaces ? [] : [missing(to)], seen)) !== undefined) return 'done';
+      const target = await ask({ type: 'inspect', key: to });
+      if (!replaces && target.type === 'inspect' && target.found) return 'occupied';
+      continue;
+    }
     const condition: Condition = replaces
       ? ALWAYS
       : outdated === undefined
@@ -258,7 +271,7 @@ const ROWS: readonly Row[] = [
     flags: ['write'],
     since: '1.0.0',
     usage: 'key newkey',
-    summary: 'Renames a key, overwriting the target; atomic up to 1 MiB, and for any collection within one hash slot',
+    summary: 'Renames a key, overwriting the target; atomic, except for strings above 1 MiB',
     transfer: rename(true),
   },
   {

@@ -70,7 +70,8 @@ export class Interest {
 
   private readonly ofKeys: KeyWatcher = {
     takers: 0,
-    onChanged: (key) => {
+    onChanged: (key, isAnnounced) => {
+      if (isAnnounced === true) return undefined;
       this.forget(key);
       return key !== undefined && this.hasPrefix(key) ? undefined : this.tell(key);
     },
@@ -78,7 +79,8 @@ export class Interest {
 
   private readonly ofPrefixes: KeyWatcher = {
     takers: 0,
-    onChanged: (key) => (key === undefined || this.hasPrefix(key) ? this.tell(key) : undefined),
+    onChanged: (key, isAnnounced) =>
+      isAnnounced !== true && (key === undefined || this.hasPrefix(key)) ? this.tell(key) : undefined,
   };
 
   private hasPrefix(key: Uint8Array): boolean {

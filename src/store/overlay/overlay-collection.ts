@@ -1,11 +1,13 @@
 /** Gives a list, sorted set or stream (types/) its fields in an overlay, and undoes the changes that it does not save. */
+import { fromLatin1 } from '../../base/bytes.js';
 import type { CollectionFields } from '../keyspace.js';
 import type { KnownField, OverlayFields } from './overlay-fields.js';
-import type { OverlayKey } from './overlay-key.js';
+import type { OverlayKey, RemoteKeys } from './overlay-key.js';
 
 export interface CollectionHost {
   readonly allowsCompactTrees: boolean;
   readonly allowsLargeElements: boolean;
+  readonly remote: RemoteKeys | undefined;
   /** Charges the running command for one field. */
   onField(bytes: number): void;
   /** Called at the first change since the last save. */
@@ -34,6 +36,10 @@ export class OverlayCollection implements CollectionFields {
 
   get allowsLargeElements(): boolean {
     return this.host.allowsLargeElements;
+  }
+
+  get readAhead(): CollectionFields['readAhead'] {
+    return this.host.remote && ((names) => this.fields.readAhead(names.map(fromLatin1)));
   }
 
   get(name: string): Uint8Array | undefined {

@@ -37,6 +37,8 @@ const ENDINGS: ReadonlySet<string> = new Set(['del', 'expired', 'rename_from', '
 
 export class KeyEventBuffer {
   readonly watch: KeyWatch;
+  /** While a prepared transaction writes, the keys in Latin-1 whose change it has already reported. */
+  announced: ReadonlySet<string> | undefined;
   private readonly copies: KeptCopies | undefined;
   /** The events of the change being decided. */
   private fresh: KeyEvent[] = [];
@@ -130,7 +132,7 @@ export class KeyEventBuffer {
 
   /** Notifies the key's watchers and invalidates its copies. */
   onChanged(key: Uint8Array): void {
-    const recalls = this.watch.onChanged(key);
+    const recalls = this.watch.onChanged(key, this.announced?.has(toLatin1(key)));
     this.copies?.onChanged(key, recalls);
   }
 

@@ -18,8 +18,9 @@ export interface KeyWatcher {
    * change that may never be committed, so it must only take note. Returns the invalidation that replies about the key
    * should wait for, if any.
    * @param key The borrowed key, or undefined if any key may have changed.
+   * @param isAnnounced Whether the change has been reported in advance, and the key has been locked since.
    */
-  onChanged(key: Uint8Array | undefined): Invalidation | undefined;
+  onChanged(key: Uint8Array | undefined, isAnnounced?: boolean): Invalidation | undefined;
 }
 
 export class KeyWatch {
@@ -84,10 +85,10 @@ export class KeyWatch {
     return takers;
   }
 
-  onChanged(key: Uint8Array): readonly Invalidation[] {
+  onChanged(key: Uint8Array, isAnnounced = false): readonly Invalidation[] {
     const watchers = this.watchersOf(key);
     if (watchers === undefined && this.ofAllKeys.size === 0) return NO_INVALIDATIONS;
-    return [...(watchers ?? []), ...this.ofAllKeys].flatMap((watcher) => watcher.onChanged(key) ?? []);
+    return [...(watchers ?? []), ...this.ofAllKeys].flatMap((watcher) => watcher.onChanged(key, isAnnounced) ?? []);
   }
 
   /** Reports that any key may differ from what this node has seen, as after a flush, a snapshot or a failover. */

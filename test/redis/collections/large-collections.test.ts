@@ -242,10 +242,12 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
     expect(await client.ask('DEL', ...keys, 'none')).toBe(':5000\r\n');
   });
 
-  test('say that some are written where a later one is refused', async () => {
+  test('above the limit of a transaction, say that some are written if a later one is refused', async () => {
     meanwhile = () => {
       if (asked.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
     };
-    expect(await client.ask('MSET', ...pairs)).toContain('2952 of 5000 keys may not have been written');
+    expect(await client.ask('MSET', ...pairs, ...pairs, ...pairs)).toContain(
+      '12952 of 15000 keys may not have been written',
+    );
   });
 });

@@ -20,7 +20,7 @@ const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet')
 /** A collection of this size is fetched whole at its first miss. The size doubles with each further round trip. */
 const FIRST_WHOLE_BYTES = 4 * 1024;
 const MOST_WHOLE_BYTES = LIMITS.maxTransactionBytes;
-/** A range of a larger collection takes a round trip and a run for each page, so a long one counts as too large. */
+/** A range of a larger collection takes three round trips and runs for each branch, so a long one counts as too large. */
 const MOST_ROUND_TRIPS = 128;
 
 class FetchedKey {

@@ -160,7 +160,7 @@ export class Participant {
     if (!this.deps.steps.hasSegments(pending, write) || !this.admits(pending, write, nowMs, 2 * bytes.length)) return;
     const isLimited = primary.memory.allowanceBytes < Infinity;
     const reservedBytes = isLimited ? Math.ceil(costOfWrite(primary.store, write, nowMs).bytes) : 0;
-    const index = this.log(asWrite(key, { ...NO_EFFECTS, writes: onPrepare }), nowMs, () =>
+    const index = this.logAnnounced(asWrite(key, { ...NO_EFFECTS, writes: onPrepare }), nowMs, () =>
       primary.setNote(grant.id, { bytes, reservedBytes }),
     );
     grant.intent = intent;
@@ -207,7 +207,7 @@ export class Participant {
     if (token.epoch !== transactions.epoch) {
       const write = asWrite(key, (type === 'commit' ? intent?.onCommit : intent?.onAbort) ?? NO_EFFECTS);
       if (!steps.hasSegments(pending, write)) return;
-      index = this.log(write, nowMs, () => primary.setNote(intent === undefined ? NO_NOTE : id, undefined));
+      index = this.logAnnounced(write, nowMs, () => primary.setNote(intent === undefined ? NO_NOTE : id, undefined));
       if (grant !== undefined) locks.table.release(grant);
     }
     // A journal may take a second to make the entry durable, for which no request is kept open.
@@ -236,6 +236,15 @@ export class Participant {
       pending.failed(new DcacheError('OVERLOADED', 'a partition has too many unresolved transactions; retry shortly'));
     } else if (costOfRuns(store, write.requests).bytes > LIMITS.maxHashChangeBytes) pending.failed(tooLarge('write'));
     return !pending.settled && this.deps.steps.admits(pending, write, nowMs, extraBytes);
+  }
+
+  /** Works like `log` for the writes of an intent, of which tracking clients are told only once. */
+  private logAnnounced(write: Write, nowMs: number, note: () => void): number {
+    const { news } = this.deps.service;
+    if (news.isWanted) news.announced = new Set(write.requests.map(({ key }) => toLatin1(key)));
+    const index = this.log(write, nowMs, note);
+    news.announced = undefined;
+    return index;
   }
 
   /** Executes admitted writes in one entry with the change that `note` makes, and returns its index. */
