@@ -70,6 +70,8 @@ export class SegmentStore {
   private clock = 0;
   /** How far the store's clock is ahead of the wall clock (log-clock.ts). It is replicated together with the clock. */
   clockOffsetMs = 0;
+  /** The bytes that changes have written. In ecc mode, maintenance lets the sum decay. */
+  recentBytes = 0;
   /**
    * Set while a change must be one atomic step for replicas. Cleaning is then deferred to `catchUp`, which does it for
    * `owedBytes`.
@@ -546,6 +548,7 @@ export class SegmentStore {
 
   /** Does the cleaning and expiry that accompany a change which has written this many bytes. */
   tidy(writtenBytes: number): void {
+    this.recentBytes += writtenBytes;
     if (this.leavesCleaning) return void (this.owedBytes += writtenBytes + CHANGE_BYTES);
     this.cleaner.step((writtenBytes + CHANGE_BYTES) * CLEANING_PER_BYTE);
     this.expirer.step(this.clock, EXPIRY_PER_WRITE_BYTES);

@@ -157,6 +157,8 @@ export class PartitionMaintenance {
 
 /** The time since the last change from another source after which the partition counts as idle. */
 const REST_MS = 500;
+/** A partition's allowance of dead bytes is at most what it writes in about this time. */
+const RECENT_MS = 3_000;
 /** The bytes moved per step, which takes about a millisecond. */
 const BUDGET_BYTES = 256 * 1024;
 
@@ -170,6 +172,7 @@ class ShrinkAtRest {
   private readonly primary: LedPartition;
   private readonly scheduler: Scheduler;
   private lastIndex = -1;
+  private polledAtMs = Infinity;
   /** The time since which the partition has been idle, or Infinity if there is nothing to gain until it changes. */
   private restsSinceMs = Infinity;
 
@@ -182,10 +185,13 @@ class ShrinkAtRest {
   poll(): boolean {
     const { lastIndex, memory, store } = this.primary;
     const nowMs = this.scheduler.nowMs();
+    store.recentBytes /= 1 + Math.max(0, nowMs - this.polledAtMs) / RECENT_MS;
+    this.polledAtMs = nowMs;
     if (lastIndex !== this.lastIndex) {
       this.lastIndex = lastIndex;
       this.restsSinceMs = nowMs;
-      store.cleaner.toleratedDeadBytes = memory.claimDeadBytes(nowMs);
+      // Cleaning costs little where little is written, so such a partition stays dense.
+      store.cleaner.toleratedDeadBytes = Math.min(store.recentBytes, memory.claimDeadBytes(nowMs));
     }
     return nowMs - this.restsSinceMs >= REST_MS && !memory.isReleasing;
   }
