@@ -16,6 +16,8 @@ interface Asked {
   readonly fail: (error: unknown) => void;
 }
 
+/** The last cluster version in which multi-key commands are not atomic. */
+const KEY_BY_KEY = 8;
 const DONE: KeyReply = { type: 'set', applied: true, version: 1, old: null };
 const valueOf = (text: string): KeyReply => ({ type: 'get', value: Buffer.from(text), version: 1 });
 
@@ -140,7 +142,7 @@ test('an MGET whose values are more than may be is refused before all of them ha
   });
   try {
     const other = await large.connect();
-    const reply = await other.ask('MGET', ...Array.from({ length: 5_000 }, () => 'a'));
+    const reply = await other.ask('MGET', ...Array.from({ length: 12_000 }, () => 'a'));
     expect(reply).toBe('-ERR the values exceed 268435456 bytes; request fewer keys at a time\r\n');
     expect(asked.length).toBeLessThan(5_000);
   } finally {
@@ -167,6 +169,7 @@ describe('what a client is told of a failure', () => {
   });
 
   test.each(['MSET a 1 b 2', 'DEL a b'])('%s where one of the keys is written and the other is not', async (line) => {
+    port.cache.clusterVersion = KEY_BY_KEY;
     send(line);
     await arrived(2);
     asked[0]?.fail(new DcacheError('STORE_FULL', 'why'));
@@ -175,6 +178,7 @@ describe('what a client is told of a failure', () => {
   });
 
   test('MSET where no key is written', async () => {
+    port.cache.clusterVersion = KEY_BY_KEY;
     send('MSET a 1 b 2');
     await arrived(2);
     for (const { fail } of asked) fail(new DcacheError('STORE_FULL', 'why'));
