@@ -34,7 +34,14 @@ const DENSE_WHILE_BUSY = 0.85;
 const DENSE_AT_REST = 0.93;
 /** A store may be this sparse while there are writes, within `toleratedDeadBytes`. It then moves hardly anything. */
 const SPARSEST = 0.5;
-/** The dead bytes that any store may have, in units of the largest segment. With less, each write would move a record. */
+/**
+ * A store with fewer live bytes, in units of the largest segment, uses no allowance. Dead bytes would make it open larger
+ * segments, which it keeps when the writes have ended.
+ */
+const SMALL_STORE_SEGMENTS = 4;
+/** Such a store may be this sparse while there are writes, which halves its moves and costs little memory. */
+const SMALL_STORE_DENSE = 0.75;
+/** The dead bytes that any store may have, in the same unit. With less, each write would move a record. */
 const LEAST_DEAD_SEGMENTS = 3 / 16;
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
 const GAP_SHARE = 1 / 64;
@@ -236,7 +243,9 @@ export class Cleaner {
     const { liveBytes, writtenBytes, layout } = this.store.table;
     const mostDeadBytes = Math.max(
       LEAST_DEAD_SEGMENTS * layout.largestBytes,
-      Math.min(writtenBytes * (1 - SPARSEST), this.toleratedDeadBytes),
+      liveBytes < SMALL_STORE_SEGMENTS * layout.largestBytes
+        ? writtenBytes * (1 - SMALL_STORE_DENSE)
+        : Math.min(writtenBytes * (1 - SPARSEST), this.toleratedDeadBytes),
       writtenBytes * (1 - DENSE_WHILE_BUSY),
     );
     // The cap is checked last, because it has to ask all groups of the node.
