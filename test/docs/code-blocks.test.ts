@@ -165,7 +165,9 @@ describe('the quickstart', () => {
       console.log('connected to', cache.stream.remotePort, 'and waiting');
       await signalled;
       while ((await cache.set('after', 'failover').catch(() => undefined)) !== 'OK');
-      console.log('read', await cache.get('session:42'));
+      // The key's partition may still be failing over.
+      const read = () => cache.get('session:42').catch((error) => (/^TRYAGAIN/.test(error.message) ? read() : Promise.reject(error)));
+      console.log('read', await read());
       process.exit();`;
     const client = new Child('the example', ['--input-type=module', '--eval', example + rest], { cwd: folder });
     try {
