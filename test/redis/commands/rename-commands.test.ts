@@ -2,6 +2,7 @@
  * Tests RENAME, RENAMENX and COPY where they take several steps: for keys in different hash slots, and for large
  * values.
  */
+import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { encodeReplies } from '../../../src/redis/scripts/program.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -85,6 +86,8 @@ test('RENAMENX replaces nothing that somebody else has set', async () => {
 });
 
 test('a hash goes with its time to live, whatever kind of value was there', async () => {
+  // Later versions swap the keys in a transaction (test/redis-clients/cross-partition.test.ts).
+  port.cache.clusterVersion = FEATURE_VERSIONS.crossPartition - 1;
   await client.ask('HSET', 'a', 'f', '1');
   await client.ask('PEXPIREAT', 'a', '5000000');
   await client.ask('SET', 'b', 'text');

@@ -93,14 +93,19 @@ export class GroupAtRest {
 
   /** What the primaries have sealed: bytes by position, by the number that they share. */
   private sealedStripes(): ReadonlyMap<number, ReadonlyMap<number, Uint8Array>> {
-    const { k, nodes } = this.deps;
+    const { k, nodes, rebuilds } = this.deps;
     const stripes = new Map<number, Map<number, Uint8Array>>();
     for (let position = 0; position < k; position++) {
-      const table = nodes.serving(position)?.replica?.state(position)?.store.table;
-      for (const { number, state, bytes } of table?.all() ?? []) {
-        if (state !== 'sealed') continue;
+      const primary = nodes.serving(position);
+      const store = primary?.replica?.state(position)?.store;
+      assert(primary !== undefined && store !== undefined, 'a settled partition has a primary');
+      for (const { number } of store.sealedListings()) {
+        // An acting primary lacks the segments that no read has needed. The checksum vouches for rebuilt bytes.
+        assert(rebuilds.rebuild(primary, position, number), 'a settled group can rebuild everything');
+        const segment = store.table.get(number);
+        assert(store.isIntact(segment), `segment ${number} of partition ${position} differs from what was sealed`);
         const stripe = stripes.get(number) ?? new Map<number, Uint8Array>();
-        stripes.set(number, stripe.set(position, bytes));
+        stripes.set(number, stripe.set(position, segment.bytes));
       }
     }
     return stripes;
