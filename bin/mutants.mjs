@@ -1,9 +1,10 @@
 /**
- * `npm run mutants -- [--mode raft|ecc|group|leases|near|scripts|transactions] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
+ * `npm run mutants -- [--mode NAME] [--only NAME,NAME] [--rare] [--max-seeds N]` injects the bugs
  * of test/simulator/mutants/ one at a time, and runs the simulator until it detects each. It fails if a bug goes
  * undetected, if a mutation no longer applies, or if the unmodified program fails a seed that caught a bug.
  *
- * The seed that last caught a bug is tried first. A change to the sources can make it miss, which only costs time.
+ * A bug that names a directed scenario gets one run of it. For the others, the seed that last caught the bug is tried
+ * first. A change to the sources can make it miss, which only costs time.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -24,10 +25,11 @@ const DEFAULT_MAX_SEEDS = 500;
 const DEFAULT_MAX_SEEDS_RARE = 10_000;
 /** The mutations by mode. */
 const MODES = {
-  raft: MUTATIONS.filter(({ world }) => world === undefined),
+  directed: [...MUTATIONS, ...ECC_MUTATIONS].filter(({ scenario }) => scenario !== undefined),
+  raft: MUTATIONS.filter(({ world, scenario }) => (world ?? scenario) === undefined),
   // Every run has the raft scenario in which deposed leaders get scripts that write nothing.
   scripts: MUTATIONS.filter(({ world }) => world === 'scripts'),
-  ecc: ECC_MUTATIONS.filter(({ world }) => world === undefined),
+  ecc: ECC_MUTATIONS.filter(({ world, scenario }) => (world ?? scenario) === undefined),
   // One group under random interleavings reaches corners of the protocol that whole clusters seldom do.
   group: ECC_MUTATIONS.filter(({ world }) => world === 'group'),
   // Leases and maps alone, under leaders that are deposed without knowing it.
@@ -70,10 +72,10 @@ async function buildHunt(mutation, outfile) {
     throw new ToolError(`${mutation.name} does not apply: the simulator does not use a file of it.`);
 }
 
-async function hunt(mode, mutation, folder, seeds) {
+async function hunt(modes, mutation, folder, seeds) {
   const program = join(folder, `${mutation?.name ?? `control-${seeds[0]}`}.mjs`);
   await buildHunt(mutation, program);
-  const { exitCode, output } = await runCaptured([process.execPath, ...NODE_FLAGS, program, mode, seeds.join()]);
+  const { exitCode, output } = await runCaptured([process.execPath, ...NODE_FLAGS, program, seeds.join(), ...modes]);
   if (exitCode !== 0) throw new ToolError(`${mutation?.name ?? CONTROL}: the simulator itself failed.\n${output}`);
   return JSON.parse(output.trim().split('\n').at(-1));
 }
@@ -92,17 +94,18 @@ async function huntAll(mode, chosen, { maxSeeds, folder, record }) {
   const caughtBy = new Set();
   const report = (bug, { caught, seeds, seed, how }) =>
     console.log(
-      `${mode.padEnd(8)}${bug.padEnd(44)}${String(seeds).padStart(5)} seeds  ${caught ? `seed ${seed}: ${how}` : '-'}`,
+      `${mode.padEnd(13)}${bug.padEnd(44)}${String(seeds).padStart(5)} seeds  ${caught ? `seed ${seed}: ${how}` : '-'}`,
     );
   await inLanes(
     chosen.map((mutation) => async () => {
-      const { name } = mutation;
+      const { name, scenario } = mutation;
       const seeds = new Set([catchingSeeds[name] ?? 1]);
       for (let seed = 1; seeds.size < maxSeeds(mutation); seed++) seeds.add(seed);
-      const outcome = await hunt(mode, mutation, folder, [...seeds]);
+      const outcome = await hunt([scenario ?? mode], mutation, folder, scenario === undefined ? [...seeds] : [1]);
       report(name, outcome);
       if (!outcome.caught) return void survivors.push(name);
       caughtBy.add(outcome.seed);
+      if (scenario !== undefined) return;
       catchingSeeds[name] = outcome.seed;
       if (record) writeFileSync(SEEDS_FILE, `${JSON.stringify(catchingSeeds, Object.keys(catchingSeeds).sort(), 2)}\n`);
     }),
@@ -111,7 +114,12 @@ async function huntAll(mode, chosen, { maxSeeds, folder, record }) {
   await inLanes(
     Array.from({ length: Math.min(LANES, caughtBy.size) }, (_, lane) => async () => {
       const seeds = [...caughtBy].filter((_seed, i) => i % LANES === lane);
-      const outcome = await hunt(mode, undefined, folder, seeds);
+      const outcome = await hunt(
+        [...new Set(chosen.map(({ scenario }) => scenario ?? mode))],
+        undefined,
+        folder,
+        seeds,
+      );
       report(CONTROL, outcome);
       if (outcome.caught) throw new ToolError(`Seed ${outcome.seed} fails without a planted bug: ${outcome.how}`);
     }),

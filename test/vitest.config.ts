@@ -11,7 +11,7 @@ const LONG = [
   'test/redis-clients/differential/differential.test.ts',
   'test/redis-clients/matrix/matrix.test.ts',
   'test/redis/collections/{backlog,large-collections}.test.ts',
-  'test/simulator/{many-seeds,minimize/minimize}.test.ts',
+  'test/simulator/{directed/scenarios,many-seeds,minimize/minimize}.test.ts',
   'test/docs/{client-failover,code-blocks}.test.ts',
   'test/actors/ecc/memory-{cap,reclaim}.test.ts',
 ];

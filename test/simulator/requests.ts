@@ -30,6 +30,8 @@ export interface RequestPort {
 
 export interface RequestWorld {
   readonly network: Network;
+  /** Set by a directed scenario. A forwarded request leaves its host when the promise resolves. */
+  readonly holdRequest?: ((host: string, request: KvRequest) => Promise<void>) | undefined;
   requestPort(clientAddress: string): RequestPort;
   onDefect(host: string, error: unknown): void;
   /** Somebody believes what a node has answered. */
@@ -51,7 +53,10 @@ export class RequestSender implements Forwarder {
 
   /** Of a node, to the node that leads. */
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
-    tell(caller, this.execute(clientAddress, request, timeoutMs, true));
+    const { host, thread } = this.self;
+    const send = (): void => tell(caller, this.execute(clientAddress, request, timeoutMs, true));
+    if (this.world.holdRequest === undefined) send();
+    else void this.world.holdRequest(host, request).then(() => thread.post(send));
   }
 
   async execute(clientAddress: string, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvReply> {

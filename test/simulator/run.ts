@@ -49,6 +49,8 @@ export interface RunOptions {
   readonly logger?: Logger;
   /** Looks at the world after every event, beside what the mode looks at. */
   readonly check?: (world: World) => void;
+  /** Runs a directed scenario, with which the safety phase ends. */
+  readonly direct?: (world: World) => Promise<void>;
 }
 
 /** @param mode drawn from the seed when it is undefined */
@@ -67,7 +69,14 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
   expectNeighbour(world, { seed, print, logger, onBegun: (neighbour) => clusters.push(neighbour) });
   try {
     cluster.start();
-    await play(clusters, parameters.safetyMs, () => options.check?.(world));
+    let isDirected = false;
+    void options.direct?.(world).then(() => (isDirected = true));
+    const isTimeToHeal = (): boolean => {
+      const isLate = world.time.nextMs > parameters.safetyMs;
+      if (isLate && options.direct !== undefined) world.invariants.fail('the scenario ends', 'a step still waits');
+      return isLate || isDirected;
+    };
+    await play(clusters, isTimeToHeal, () => options.check?.(world));
     await rejectionsReported();
     return report(seed, cluster, clusters);
   } finally {
@@ -76,7 +85,7 @@ export async function runWith(seed: number, parameters: Parameters, options: Run
 }
 
 /** @param clusters one more may come while things go wrong */
-async function play(clusters: readonly SimCluster[], safetyMs: number, check: () => void): Promise<void> {
+async function play(clusters: readonly SimCluster[], isTimeToHeal: () => boolean, check: () => void): Promise<void> {
   const time = clusters[0]?.world.time;
   assert(time !== undefined, 'there is a cluster');
   const isOver = (): boolean => clusters.some((cluster) => cluster.isOver);
@@ -89,7 +98,7 @@ async function play(clusters: readonly SimCluster[], safetyMs: number, check: ()
       check();
     }
   };
-  await stepUntil(() => time.nextMs > safetyMs);
+  await stepUntil(isTimeToHeal);
   if (isOver()) return;
   for (const cluster of clusters) cluster.heal();
   await stepUntil(() => clusters.every(({ isDone }) => isDone));

@@ -19,6 +19,8 @@ import type { SimThread } from './thread.js';
 /** What is durable on one disk. */
 export interface SnapshotFolder {
   readonly files: Map<string, Uint8Array>;
+  /** How long a removal waits before it lists the directory. */
+  removalDelayMs?: number;
   onRemove(name: string): void;
 }
 
@@ -70,7 +72,7 @@ export class SimSnapshotFiles implements SnapshotFiles {
   }
 
   async removeUpTo(index: number, kept: readonly string[]): Promise<void> {
-    await this.step();
+    await this.step(this.folder.removalDelayMs);
     const gone = [...this.folder.files.keys()].filter(
       (name) => (indexOfSnapshot(name) ?? Infinity) <= index && !kept.includes(name),
     );
@@ -81,9 +83,9 @@ export class SimSnapshotFiles implements SnapshotFiles {
     }
   }
 
-  private step(): Promise<void> {
+  private step(extraMs = 0): Promise<void> {
     return new Promise((resolve) => {
-      this.thread.after((this.maxStepMs * this.prng.between(1, 100)) / 100, resolve);
+      this.thread.after(extraMs + (this.maxStepMs * this.prng.between(1, 100)) / 100, resolve);
     });
   }
 }

@@ -12,6 +12,7 @@ import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
 import { decodeReply } from '../support/redis-replies.js';
 import { pause } from './administrator.js';
+import type { Life } from './life.js';
 import { askLife } from './queues/queue-node.js';
 import type { World } from './world.js';
 
@@ -21,9 +22,9 @@ const POLL_MS = 100;
 export class TransactionClients {
   /** What the end of the run still waits for. */
   problem: string | undefined;
+  readonly history = new AppendHistory('log');
   private readonly world: World;
   private readonly prng: Prng;
-  private readonly history = new AppendHistory('log');
   private lanes: readonly Promise<void>[] = [];
   private isStopped = false;
 
@@ -40,15 +41,18 @@ export class TransactionClients {
   async finish(): Promise<void> {
     const { world, history } = this;
     this.isStopped = true;
-    if (this.lanes.length === 0) return;
+    if (history.transactions.length === 0) return;
     this.problem = 'a transaction waits for its reply';
     await Promise.all(this.lanes);
     this.problem = 'a key of a transaction stays locked';
-    await Promise.all(
-      history.writtenKeys.map(async (key) => {
-        while (!(await this.perform(history.begin([key], [])))) await pause(world, POLL_MS);
-      }),
-    );
+    // A half-applied transaction with an unknown outcome shows only to a read that begins after its other half was seen.
+    for (let round = 0; round < 2; round++) {
+      await Promise.all(
+        history.writtenKeys.map(async (key) => {
+          while (!(await this.perform(history.begin([key], [])))) await pause(world, POLL_MS);
+        }),
+      );
+    }
     this.problem = undefined;
     if (!this.keepsAllWrites) return;
     const anomaly = history.findAnomaly();
@@ -72,11 +76,13 @@ export class TransactionClients {
     }
   }
 
+  private perform(transaction: AppendTransaction): Promise<boolean> {
+    return this.send(transaction, this.prng.pick(this.world.nodes).life, this.requestOf(transaction));
+  }
+
   /** Returns whether the transaction has been acknowledged. */
-  private async perform(transaction: AppendTransaction): Promise<boolean> {
-    const { nodes, trace, time } = this.world;
-    const { life } = this.prng.pick(nodes);
-    const request = this.requestOf(transaction);
+  async send(transaction: AppendTransaction, life: Life | undefined, request: KvRequest): Promise<boolean> {
+    const { trace, time } = this.world;
     const reply = life?.alive === true ? await askLife(life, request) : undefined;
     const replies = reply === undefined || reply instanceof DcacheError ? undefined : repliesIn(reply);
     if (replies !== undefined) this.history.onDone(transaction, replies);
@@ -99,14 +105,7 @@ export class TransactionClients {
     const [key] = keys;
     const readsOnly = writes.length === 0;
     if (key !== undefined && keys.length === 1 && commands[0]?.[0] === 'get') return { type: 'get', key };
-    if (this.prng.chance(2, 3)) {
-      const program = encodeCommands({
-        watched: [],
-        commands: commands.map((words) => words.map(fromLatin1)),
-        protocol: 2,
-      });
-      return requestFor(keys, { program, readsOnly });
-    }
+    if (this.prng.chance(2, 3)) return commandsRequest(keys, commands, readsOnly);
     // The script first touches every key, so that a cluster version that refuses them leaves no effect.
     const text = fromLatin1(`redis.call('EXISTS', '${[...reads, ...writes].join("', '")}') ${APPEND_SCRIPT}`);
     const args = commands.map((words) => fromLatin1(words.join('|')));
@@ -115,8 +114,17 @@ export class TransactionClients {
   }
 }
 
+export function commandsRequest(
+  keys: readonly Uint8Array[],
+  lines: readonly string[][],
+  readsOnly: boolean,
+): KvRequest {
+  const commands = lines.map((words) => words.map(fromLatin1));
+  return requestFor(keys, { program: encodeCommands({ watched: [], commands, protocol: 2 }), readsOnly });
+}
+
 /** Returns undefined if the cluster version does not allow the script yet. */
-function repliesIn(reply: KvReply): readonly unknown[] | undefined {
+export function repliesIn(reply: KvReply): readonly unknown[] | undefined {
   if (reply.type === 'get') return [reply.value && toLatin1(reply.value)];
   assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'a program is answered with replies');
   const replies = decodeReplies(reply.encodedReply);

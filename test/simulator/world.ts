@@ -86,6 +86,7 @@ export class World implements LifeWorld {
   snapshotsSent = 0;
   /** Clients start no operations while this is set. */
   areClientsIdle = false;
+  holdRequest: LifeWorld['holdRequest'];
   private diskCount = 0;
   private firstDefect: Defect | undefined;
 

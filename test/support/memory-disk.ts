@@ -55,6 +55,8 @@ export class MemoryDisk implements ValueDisk {
   isFull = false;
   /** Nothing that is asked completes or fails. */
   isHung = false;
+  /** The groups whose images make no progress, while the journal does. */
+  readonly hungImages = new Set<number>();
   /** What is asked is done before the call returns. */
   isAtOnce = false;
   /** For whoever checks that nothing in that file is needed. */
@@ -95,6 +97,7 @@ export class MemoryDisk implements ValueDisk {
     const taken: Uint8Array[] = [];
     return this.ask(group, () => {
       this.needRoom();
+      if (this.hungImages.has(group) && !this.isAtOnce) return false;
       for (let count = 0; count < PIECES_A_STEP; count++) {
         const next = source.next();
         if (next.done === true) return this.unnamed.set(group, Buffer.concat(taken)).size > 0;
@@ -102,6 +105,10 @@ export class MemoryDisk implements ValueDisk {
       }
       return false;
     });
+  }
+
+  isBusyWithImage(group: number): boolean {
+    return (this.lines.get(group)?.length ?? 0) > 0 || this.unnamed.has(group);
   }
 
   nameImage(group: number): Promise<void> {

@@ -111,11 +111,25 @@ export class PowerCuts {
   onAllStopped(context: MishapContext, startWithinMs: number): void {
     const { world, prng } = context;
     if (world.parameters.ecc?.journals?.beginAfterStop !== true) return;
-    this.switchedOnAtMs = world.time.nowMs;
+    this.switchJournalsOn();
     world.time.after(startWithinMs + prng.between(1, CUT_AGAIN_WITHIN_MS), () => {
       const isSwitched = world.nodes.every(({ host }) => this.deps.plane(host)?.persist !== 'stop');
       if (isSwitched && world.time.nowMs < world.parameters.safetyMs && !this.hasDiskFaults) this.cut(context);
     });
+  }
+
+  /** Nodes that start from now on keep journals. */
+  switchJournalsOn(): void {
+    this.switchedOnAtMs = this.deps.world.time.nowMs;
+  }
+
+  cutPowerOf(victims: readonly SimNode[]): void {
+    this.deps.world.faults.add(POWER_CUT);
+    for (const { host } of victims) {
+      const self = this.deps.plane(host)?.life.self;
+      if (self !== undefined) this.cutOff.push(self);
+    }
+    for (const node of victims) node.crash();
   }
 
   /** Whether the group can go back to the member's journal. */
@@ -271,12 +285,7 @@ export class PowerCuts {
     const livesOn = odd !== undefined && prng.chance(1, 2);
     const victims = living.filter((node) => !livesOn || node !== odd);
     if (victims.length === 0) return;
-    world.faults.add(POWER_CUT);
-    for (const { host } of victims) {
-      const self = this.deps.plane(host)?.life.self;
-      if (self !== undefined) this.cutOff.push(self);
-    }
-    for (const node of victims) node.crash();
+    this.cutPowerOf(victims);
     if (odd !== undefined && !livesOn) folders.wipe(odd.disk);
     const withinMs = prng.pick([0, 300, 1_500]);
     for (const node of victims) world.time.after(prng.between(0, withinMs), () => node.start());

@@ -121,6 +121,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'misses-named-alike-by-each-primary',
+    scenario: 'a miss of an earlier primary is used after a delete',
     breaks: 'I14: a primary takes no miss of an earlier one for its own',
     file: 'src/actors/ecc/local-group.ts',
     find: 'new Decisions(primary, this.replica.epoch)',
@@ -156,6 +157,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'read-without-confirmation',
+    scenario: 'a primary is paused together with its clock',
     breaks: 'I13: a read is answered when every other member knows no later epoch, where clocks may stand still',
     file: 'src/actors/ecc/partition/partition-service.ts',
     find: '} else if (needsLease && !isConfirmed && this.deps.confirmation !== undefined) {',
@@ -170,7 +172,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'grant-without-quorum-contact',
-    world: 'leases',
+    scenario: 'the leader gets heartbeats but reaches no quorum',
     breaks: 'I4(b): a leader grants only while a quorum follows it',
     file: 'src/cluster/leases/lease-ledger.ts',
     find: 'if (contactIsOld || exceptGroups === undefined)',
@@ -178,7 +180,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'left-out-groups-granted',
-    world: 'leases',
+    scenario: 'a primary with broken data links does not release its group',
     breaks: 'I4(f): a lease is not for the groups that it leaves out',
     file: 'src/cluster/leases/lease-holder.ts',
     find: 'exceptGroups: reply.exceptGroups };',
@@ -186,6 +188,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'primary-taken-out-under-its-lease',
+    scenario: 'a primary with broken data links does not release its group',
     breaks: 'I4(c): a primary leaves when its lease is over, or it has let go',
     file: 'src/cluster/map/observations.ts',
     find: 'return !isQuiet(observed) && (leaseIsOver(observed, group, member) || hasLetGo(observed, group, member));',
@@ -211,6 +214,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'restarted-learner-promoted',
+    scenario: 'a learner restarts after two of three primaries have declared it',
     breaks: 'I3: a declaration is for one attempt of one process life',
     file: 'src/cluster/map/apply-map-command.ts',
     find: `    declaration.joinIndex === learner.joinIndex &&
@@ -234,6 +238,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'answer-from-uncommitted-state',
+    scenario: 'an uncommitted write is read and then lost',
     breaks: 'I7: an answer waits until all that it looked at is committed',
     file: 'src/replication/primary.ts',
     find: 'return index > this.commitIndex ? index : 0;',
@@ -241,16 +246,16 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'lease-counted-from-the-answer',
+    scenario: 'a grant arrives late',
     breaks: 'I4: a lease counts from when its heartbeat was sent',
-    world: 'leases',
     file: 'src/cluster/leases/lease-holder.ts',
     find: 'const leaseEndMs = sentMs + reply.leaseMs;',
     put: 'const leaseEndMs = (this.sentMs.get(this.lastSequence) ?? sentMs) + reply.leaseMs;',
   },
   {
     name: 'lease-of-the-leader-without-drift',
+    scenario: 'a primary with broken data links does not release its group',
     breaks: 'I4(c): the leader counts leases with drift',
-    world: 'leases',
     file: 'src/cluster/leases/lease-ledger.ts',
     find: 'const endMs = nowMs + withDrift(this.timings, this.timings.leaseMs);',
     put: 'const endMs = nowMs + this.timings.leaseMs / 2;',
@@ -323,6 +328,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'reads-not-checked',
+    scenario: 'a record with a flipped bit is read',
     breaks: 'a read whose record is not as it was sealed is answered from the other nodes',
     file: 'src/store/segments/partition-store.ts',
     find: 'if (segment.isAsNoted(offset, this.scratch.sizeBytes)) return true;',
@@ -446,6 +452,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'data-link-to-another-cluster',
+    scenario: 'another cluster is founded at the address of a dead node',
     breaks: 'data links connect nodes of one cluster',
     file: 'src/net/handshake.ts',
     find: 'if (other.clusterId !== clusterId) {',
@@ -524,6 +531,7 @@ export const ECC_MUTATIONS = [
   },
   {
     name: 'event-told-before-its-commit',
+    scenario: 'a write with an event is not committed',
     breaks: 'I25: an event is told when its entry is committed',
     file: 'src/store/watch/key-event-buffer.ts',
     find: 'each.index > index || ',

@@ -1,15 +1,17 @@
 /**
  * Runs seeds until one fails. This is the program into which bin/mutants.mjs builds an injected bug.
  *
- * The arguments are the mode and the seeds, separated by commas. The mode is one of the cluster simulator's,
+ * The arguments are the seeds, separated by commas, and the modes. A mode is one of the cluster simulator's,
  * `group` (one group under random interleavings), `leases` (only leases and maps), `near` (ecc mode with near
- * readers) or `scripts` (raft mode with scripts that write nothing).
+ * readers), `scripts` (raft mode with scripts that write nothing), `transactions` or the name of a directed scenario.
  * The last line of the output is the outcome as JSON.
  */
 import { isMode } from '../../../src/base/ids.js';
 import { LeaseSimulation } from '../../cluster/lease-simulation.js';
 import { playGroup } from '../../replication/group-play.js';
 import { playHeldUpAck } from '../../replication/held-up-ack.js';
+import { runScenario } from '../directed/director.js';
+import { SCENARIOS } from '../directed/scenarios.js';
 import { type RunReport, runWith } from '../run.js';
 import { Draw } from '../scenario/draw.js';
 import { drawParameters } from '../scenario/parameters.js';
@@ -51,6 +53,8 @@ async function noticed(mode: string, seed: number): Promise<string | undefined> 
 }
 
 function runCluster(mode: string, seed: number): Promise<RunReport> {
+  const scenario = SCENARIOS.get(mode);
+  if (scenario !== undefined) return runScenario(scenario, seed);
   if (mode === 'near') return runNear(seed);
   if (mode === 'transactions') return runTransactions(seed);
   if (mode === 'scripts') return runWith(seed, drawRaftParameters(new Draw(seed), true));
@@ -96,16 +100,17 @@ function firstLineOf(error: unknown): string {
   return String(error).replace(/\n.*/s, '').slice(0, 120);
 }
 
-async function hunt(mode: string, seeds: readonly number[]): Promise<HuntOutcome> {
-  for (const [i, seed] of seeds.entries()) {
+async function hunt(modes: readonly string[], seeds: readonly number[]): Promise<HuntOutcome> {
+  const runs = modes.flatMap((mode) => seeds.map((seed) => ({ mode, seed })));
+  for (const [i, { mode, seed }] of runs.entries()) {
     // A checker throws if it cannot decode what a node has stored.
     const how = await noticed(mode, seed).catch(firstLineOf);
     if (how !== undefined) return { caught: true, seeds: i + 1, seed, how };
   }
-  return { caught: false, seeds: seeds.length, seed: undefined, how: '' };
+  return { caught: false, seeds: runs.length, seed: undefined, how: '' };
 }
 
 // Only the first line of an error is reported, and simulated nodes create many.
 Error.stackTraceLimit = 0;
-const [mode = 'raft', seeds = '1'] = process.argv.slice(2);
-console.log(JSON.stringify(await hunt(mode, seeds.split(',').map(Number))));
+const [seeds = '1', ...modes] = process.argv.slice(2);
+console.log(JSON.stringify(await hunt(modes, seeds.split(',').map(Number))));

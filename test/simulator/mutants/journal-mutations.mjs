@@ -7,6 +7,7 @@
 export const JOURNAL_MUTATIONS = [
   {
     name: 'acknowledged-before-the-flush',
+    scenario: 'power fails while a replica flushes',
     breaks: 'I31: a backup acknowledges what is flushed',
     file: 'src/replication/receiver.ts',
     find: 'if (log.vouchedIndex >= matched) this.acknowledge(from, matched);',
@@ -14,6 +15,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'committed-before-the-flush',
+    scenario: 'power fails while a primary flushes',
     breaks: 'I31: a primary commits what is flushed',
     file: 'src/replication/primary.ts',
     find: 'Math.min(log.vouchedIndex, hasLearners',
@@ -35,6 +37,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'shard-changed-under-its-image',
+    scenario: 'a parity shard changes while its image is written',
     breaks: 'I31: an image is of one moment',
     file: 'src/replication/parity-shards.ts',
     find: 'shard.loan?.detach();',
@@ -77,6 +80,7 @@ export const JOURNAL_MUTATIONS = [
   },
   {
     name: 'shutdown-image-not-adopted',
+    scenario: 'power fails before the first image of a new journal',
     breaks: 'I36: a journal starts from the shutdown image',
     file: 'src/actors/ecc/restored-images.ts',
     find: '!(isResumed && tryAdopt(image))',

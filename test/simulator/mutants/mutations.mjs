@@ -5,7 +5,8 @@
 
 /**
  * @typedef {{file: string, find: string, put: string}} Edit
- * @typedef {{name: string, breaks: string, rare?: boolean, world?: 'group' | 'leases' | 'near' | 'scripts' | 'transactions'} & (Edit | {edits: readonly Edit[]})} Mutation
+ * @typedef {{name: string, breaks: string, rare?: boolean, scenario?: string, world?: 'group' | 'leases' | 'near' | 'scripts' | 'transactions'} & (Edit | {edits: readonly Edit[]})} Mutation
+ * `scenario`: the directed scenario (../directed/) that catches it, instead of random runs.
  * `rare`: it takes thousands of seeds, so it is hunted only by name, or with --rare.
  */
 
@@ -28,12 +29,14 @@ const lateWrites = (early) => ({
 export const MUTATIONS = [
   {
     name: 'own-vote-and-ack-before-flush',
+    scenario: 'a single node commits a write',
     breaks: "a node's own vote and acknowledgement count only when they are durable",
     ...lateWrites(`for (const response of write.responses)
       if (response.type !== 'storage-append-response' && response.to === this.raftId) this.raw.stored(response);`),
   },
   {
     name: 'answer-before-flush',
+    scenario: 'three nodes commit a write',
     breaks: 'votes and acknowledgements leave only when they are durable',
     ...lateWrites(`this.listener.send(write.responses.filter(
       (response): response is PeerMessage => response.type !== 'storage-append-response' && response.to !== this.raftId));`),
@@ -89,6 +92,7 @@ export const MUTATIONS = [
   },
   {
     name: 'previous-term-not-compared',
+    scenario: 'a leader returns with a conflicting tail after two elections',
     breaks: 'an append is accepted only behind an entry that both logs have',
     file: 'src/raft/follower.ts',
     find: 'if (!log.matches({ index: prevIndex, term: prevTerm })) {',
@@ -103,6 +107,7 @@ export const MUTATIONS = [
   },
   {
     name: 'read-without-quorum',
+    scenario: 'a deposed leader is asked to read',
     breaks: 'a leader asks a quorum before it answers a read',
     file: 'src/raft/replication.ts',
     find: "if (core.config.readOnlyMode === 'lease-based' || core.tracker.isSingleton(core.id)) {",
@@ -168,6 +173,7 @@ export const MUTATIONS = [
   },
   {
     name: 'answer-by-index-alone',
+    scenario: 'a leader returns with a conflicting tail after two elections',
     breaks: 'a proposal is done only if the entry applied at its index has its term',
     file: 'src/actors/raft-mode/write-path.ts',
     find: 'if (entry.term !== term || reply === undefined)',
@@ -193,6 +199,7 @@ export const MUTATIONS = [
   },
   {
     name: 'unnamed-snapshot-removed',
+    scenario: 'a snapshot overtakes the removal of older ones',
     breaks: 'I0: a snapshot file that is about to be named is kept',
     file: 'src/actors/control/snapshots/snapshot-keeper.ts',
     find: 'this.files.removeUpTo(snapshot.metadata.index, kept)',
@@ -242,6 +249,7 @@ export const MUTATIONS = [
   },
   {
     name: 'session-of-another-cluster',
+    scenario: 'a write for another cluster reaches the leader',
     breaks: 'a node refuses requests that are meant for another cluster',
     file: 'src/actors/rpc-server.ts',
     find: "if (clusterId === '' || own === '' || clusterId === own) return;",
@@ -249,6 +257,7 @@ export const MUTATIONS = [
   },
   {
     name: 'request-waits-for-another-cluster',
+    scenario: 'a write for another cluster reaches a node without a cluster',
     breaks: 'a node that is founding a cluster does not keep requests of another one until it has a leader',
     file: 'src/actors/rpc-server.ts',
     find: "if (clusterId === '' || this.clusterId !== '') return;",
@@ -256,6 +265,7 @@ export const MUTATIONS = [
   },
   {
     name: 'moved-node-taken-for-a-copy',
+    scenario: 'a peer finds a moved node before it hears from it',
     breaks: 'a node that has moved is listened to by those who have found it there',
     file: 'src/actors/control/membership/membership.ts',
     find: 'this.deps.connected().get(speaker.raftId) === before?.controlAddress',
@@ -263,6 +273,7 @@ export const MUTATIONS = [
   },
   {
     name: 'no-vote-for-the-eighth',
+    scenario: 'one of eight founders loses its disk',
     breaks: 'a founder that has lost its disk votes again, however many have founded the cluster',
     file: 'src/cluster/membership/membership-plan.ts',
     find: 'return Math.max(MAX_VOTERS, founders.length, voters.length);',
@@ -284,6 +295,7 @@ export const MUTATIONS = [
   },
   {
     name: 'value-kept-packed-with-a-closed-dictionary',
+    scenario: 'dictionaries change while writes are in flight',
     breaks: 'I22: a value that comes packed with another dictionary than the open one is stored as it is',
     file: 'src/store/segment-kv-store.ts',
     find: 'if (packedWith.every((number) => number === this.open)) return write;',
@@ -298,6 +310,7 @@ export const MUTATIONS = [
   },
   {
     name: 'wait-forgotten-in-a-take-over',
+    scenario: 'the leader changes while clients are blocked',
     breaks: 'I24: a wait moves to the node that leads its key now',
     file: 'src/service/waiting/waits.ts',
     find: 'if (stand.address === this.leaderOf(stand.ticket.key)) return stand;',
@@ -326,6 +339,7 @@ export const MUTATIONS = [
   },
   {
     name: 'long-script-deaf-to-changes',
+    scenario: 'a write commits after a time-sliced script has read its key',
     breaks: 'I27: a script that runs in turns begins anew when a key that it has seen changes',
     file: 'src/actors/data/long-scripts.ts',
     find: 'if (this.inProgress?.script.isOvertaken === true) this.drop();',

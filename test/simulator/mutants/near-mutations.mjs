@@ -23,7 +23,7 @@ export const NEAR_MUTATIONS = [
   },
   {
     name: 'let-go-while-held',
-    world: 'near',
+    scenario: 'a primary hands over while a silent near cache holds its key',
     breaks: 'I30 e: a node says that it has let go when no promise is in force',
     file: 'src/actors/ecc/local-group.ts',
     find: 'return isHeld ?',
@@ -39,7 +39,7 @@ export const NEAR_MUTATIONS = [
   },
   {
     name: 'recall-without-room-for-drift',
-    world: 'near',
+    scenario: 'a key is written while a silent near cache holds it',
     breaks: 'I30 c: the primary waits with room for drift',
     file: 'src/actors/ecc/partition/near-holds.ts',
     find: 'forMs * rules.drift',

@@ -1,5 +1,6 @@
 import { transform } from 'esbuild';
 import { describe, expect, test } from 'vitest';
+import { SCENARIOS } from '../directed/scenarios.js';
 import { ECC_MUTATIONS } from './ecc-mutations.mjs';
 import { MUTATIONS } from './mutations.mjs';
 import { editsOf, sourceWithBug } from './planting.mjs';
@@ -13,6 +14,10 @@ describe('the bugs that are planted', () => {
       expect(source).toContain(edit.put);
       await expect(transform(source, { loader: 'ts' })).resolves.toMatchObject({ warnings: [] });
     }
+  });
+
+  test('the scenarios that they name exist', () => {
+    expect(ALL.filter(({ scenario }) => scenario !== undefined && !SCENARIOS.has(scenario))).toEqual([]);
   });
 
   test('each has a name of its own', () => {

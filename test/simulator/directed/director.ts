@@ -1,0 +1,247 @@
+/**
+ * Provides the steps of directed scenarios. A scenario forces one interleaving in an otherwise calm cluster. The usual
+ * checkers watch it, and the usual recovery follows it.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { decodeMessage, type Message } from '../../../src/actors/ecc/transactions/messages.js';
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import { primaryOf } from '../../../src/cluster/map/cluster-map.js';
+import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
+import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
+import { isMessage, isScripted } from '../../../src/store/scripts.js';
+import { commandsOf } from '../../checker/append-history.js';
+import { pause } from '../administrator.js';
+import { trueWallMs } from '../clock.js';
+import { EccMode } from '../ecc/ecc-mode.js';
+import type { EccSimPlane } from '../ecc/ecc-plane.js';
+import type { Life } from '../life.js';
+import type { SimNode } from '../node.js';
+import { askLife } from '../queues/queue-node.js';
+import { type RunOptions, type RunReport, runWith } from '../run.js';
+import type { Parameters } from '../scenario/parameters.js';
+import { commandsRequest, repliesIn } from '../transaction-clients.js';
+import type { World } from '../world.js';
+import { calmEcc, ECC } from './calm-parameters.js';
+
+const POLL_MS = 5;
+const BOUND_MS = 10_000;
+/** Many round trips, but less than any timeout. */
+const SETTLE_MS = 30;
+
+type Steps = (director: Director) => Promise<void>;
+/** Without parameters, a scenario runs on five nodes in ecc mode. */
+export type Scenario = Steps | readonly [Parameters, Steps];
+
+export function runScenario(scenario: Scenario, seed: number, options: RunOptions = {}): Promise<RunReport> {
+  const [parameters, steps] = typeof scenario === 'function' ? [calmEcc(), scenario] : scenario;
+  return runWith(seed, parameters, { ...options, direct: (world) => new Director(world).run(steps) });
+}
+
+/** Keys of the three partitions of group 0. They have different primaries, and the same two parity holders. */
+export const [A, B, C] = [keyAt(0), keyAt(1), keyAt(2)];
+
+function partitionOf(key: string): ReturnType<typeof partitionOfSlot> {
+  return partitionOfSlot(slotOf(fromLatin1(key)), calmEcc().nodes, ECC.code.k);
+}
+
+function keyAt(position: number): string {
+  for (let tag = 0; ; tag++) if (isDeepStrictEqual(partitionOf(`{${tag}}`), { group: 0, position })) return `{${tag}}`;
+}
+
+export const FILLER = 'x'.repeat(800);
+export const fillerKeys = (key: string): string[] => Array.from({ length: 12 }, (_, i) => `${key}filler${i}`);
+
+export function lifeOf({ life, host }: SimNode): Life {
+  assert(life !== undefined, `${host} runs`);
+  return life;
+}
+
+export function setOf(key: string, value: string): Extract<KvRequest, { readonly type: 'set' }> {
+  const options = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
+  return { type: 'set', key: fromLatin1(key), value: fromLatin1(value), ...options };
+}
+
+/** Keeps transaction messages from leaving their senders. */
+export interface Hold {
+  /** All matching messages, including those after the release. */
+  readonly requests: readonly KvRequest[];
+  readonly release: () => Promise<void>;
+}
+
+export class Director {
+  readonly world: World;
+
+  constructor(world: World) {
+    this.world = world;
+  }
+
+  async run(steps: Steps): Promise<void> {
+    const { world } = this;
+    // The age of a transaction comes from its coordinator's clock.
+    for (const { clock } of world.nodes) clock.jump(trueWallMs(world.time) - clock.nowMs());
+    await this.untilHealthy();
+    // Leases are granted and the cluster version rises meanwhile.
+    await this.pass(500);
+    await steps(this);
+    world.holdRequest = undefined;
+  }
+
+  /** Lets virtual time pass, by default until everything that is not held has been answered. */
+  pass(ms = SETTLE_MS): Promise<void> {
+    return pause(this.world, ms);
+  }
+
+  async until(claim: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+    const deadlineMs = this.world.time.nowMs + BOUND_MS;
+    for (; !(await holds()); await this.pass(POLL_MS))
+      if (this.world.time.nowMs > deadlineMs) this.world.invariants.fail(claim, `not within ${BOUND_MS} ms`);
+  }
+
+  untilHealthy(): Promise<void> {
+    return this.until('the cluster converges', () => this.world.mode.disagreement() === undefined);
+  }
+
+  expect(claim: string, actual: unknown, expected: unknown = true): void {
+    if (isDeepStrictEqual(actual, expected)) return;
+    this.world.invariants.fail(claim, `${JSON.stringify(actual)} instead of ${JSON.stringify(expected)}`);
+  }
+
+  // ------------------------------------------------------------------ nodes
+
+  get ecc(): EccMode {
+    assert(this.world.mode instanceof EccMode, 'the scenario runs in ecc mode');
+    return this.world.mode;
+  }
+
+  get leader(): SimNode {
+    return this.node(this.world.leader()?.host);
+  }
+
+  get follower(): SimNode {
+    return this.node(this.world.nodes.find((node) => node !== this.leader)?.host);
+  }
+
+  /** Returns the key's primary, which in raft mode is the leader. */
+  primary(key: string): SimNode {
+    if (this.world.parameters.mode === 'raft') return this.leader;
+    const [group] = this.ecc.map.groups;
+    return this.node(group && primaryOf(group, partitionOf(key).position)?.nodeId);
+  }
+
+  parityHolder(number: 0 | 1): SimNode {
+    return this.node(this.ecc.map.groups[0]?.holders[ECC.code.k + number]);
+  }
+
+  plane({ host }: SimNode): EccSimPlane {
+    const plane = this.ecc.plane(host);
+    assert(plane !== undefined, `${host} runs`);
+    return plane;
+  }
+
+  private node(host: string | undefined): SimNode {
+    const node = this.world.nodes.find((each) => each.host === host);
+    assert(node !== undefined, 'some node has the role');
+    return node;
+  }
+
+  // ------------------------------------------------------------------ clients
+
+  ask(node: SimNode, request: KvRequest): Promise<KvReply | DcacheError> {
+    return askLife(lifeOf(node), request);
+  }
+
+  /**
+   * Runs a transaction of the checked history, and returns whether it was acknowledged. Its home is the partition of the
+   * first written key, or else of the first read one.
+   */
+  transact(reads: readonly string[], writes: readonly string[], node?: SimNode): Promise<boolean> {
+    const { transactions } = this.world;
+    const transaction = transactions.history.begin(reads, writes);
+    const keys = [...new Set([...writes, ...reads])];
+    const request = commandsRequest(keys.map(fromLatin1), commandsOf(transaction), writes.length === 0);
+    return transactions.send(transaction, lifeOf(node ?? this.primary(keys[0] ?? A)), request);
+  }
+
+  /** Works like `transact`, for a write that must succeed. */
+  async write(...keys: readonly string[]): Promise<void> {
+    this.expect('an unhindered write succeeds', await this.transact([], keys));
+  }
+
+  /** Runs Redis commands as one transaction outside the history. Returns their replies, or undefined if it fails. */
+  async exec(...lines: readonly string[]): Promise<readonly unknown[] | undefined> {
+    const commands = lines.map((line) => line.split(' '));
+    const keys = [...new Set(commands.flat().filter((word) => word.startsWith('{')))];
+    const readsOnly = commands.every(([name]) => name === 'get');
+    const request = commandsRequest(keys.map(fromLatin1), commands, readsOnly);
+    const reply = await this.ask(this.primary(keys[0] ?? A), request);
+    return reply instanceof DcacheError ? undefined : repliesIn(reply);
+  }
+
+  /** Writes other keys to the key's partition, which seals its open segment. */
+  async fill(key: string): Promise<void> {
+    for (const each of fillerKeys(key)) await this.ask(this.primary(key), setOf(each, FILLER));
+    await this.pass();
+  }
+
+  // ------------------------------------------------------------------ faults
+
+  /** Holds the messages of these types, optionally only those for one key or from the primary of one key. */
+  hold(types: readonly Message['type'][], { to, from }: { readonly to?: string; readonly from?: string } = {}): Hold {
+    const { holdRequest: earlier } = this.world;
+    const sender = from && this.primary(from).host;
+    const requests: KvRequest[] = [];
+    let open = (): void => undefined;
+    const opened = new Promise<void>((resolve) => (open = resolve));
+    this.world.holdRequest = async (host, request) => {
+      await earlier?.(host, request);
+      if (!isMessage(request) || !isScripted(request) || host !== (sender ?? host)) return;
+      if (to !== undefined && toLatin1(request.key) !== to) return;
+      if (!types.includes(decodeMessage(request.script.program).type)) return;
+      requests.push(request);
+      await opened;
+    };
+    const release = (): Promise<void> => {
+      this.expect(`the scenario reaches a ${types.join(' or ')} message`, requests.length > 0);
+      open();
+      return this.pass();
+    };
+    return { requests, release };
+  }
+
+  /** Keeps the entries of the key's primary from these replicas, so that it commits nothing. */
+  stallReplication(key: string, replicas = [this.parityHolder(0), this.parityHolder(1)]): void {
+    for (const { host } of replicas) this.ecc.net.cut(this.primary(key).host, host);
+  }
+
+  isolate(node: SimNode): void {
+    for (const { host } of this.world.nodes) {
+      this.world.network.cut(node.host, host);
+      this.world.network.cut(host, node.host);
+    }
+  }
+
+  /** Crashes the key's primary or injects another fault, and waits for its successor. Returns the former primary. */
+  async failOver(key: string, fault = (node: SimNode): void => node.crash()): Promise<SimNode> {
+    const former = this.primary(key);
+    const hasPrimary = (): boolean => this.world.parameters.mode === 'ecc' || this.world.leader() !== undefined;
+    fault(former);
+    await this.until('another node takes over', () => hasPrimary() && this.primary(key) !== former);
+    await this.pass(2 * ECC.timings.heartbeatMs);
+    return former;
+  }
+
+  /** Works like `failOver`, but the former primary keeps accepting requests and does not learn of its successor. */
+  depose(key: string): Promise<SimNode> {
+    return this.failOver(key, (node) => lifeOf(node).controlThread.pause());
+  }
+
+  async stopAll(): Promise<void> {
+    await Promise.all(this.world.nodes.map((node) => new Promise<void>((resolve) => node.stop(resolve))));
+  }
+
+  startAll(): void {
+    for (const node of this.world.nodes) node.start();
+  }
+}

@@ -1,0 +1,43 @@
+/** Forces the situations in which a lease must end (docs/internals/replication.md, I4). */
+import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
+import { A, type Scenario } from './director.js';
+
+const { heartbeatMs, leaseMs, minElectionTimeoutMs } = ECC.timings;
+
+export const LEASE_SCENARIOS: Record<string, Scenario> = {
+  'a grant arrives late': async (sim) => {
+    const { network } = sim.world;
+    const { leader, follower } = sim;
+    const { life } = sim.plane(follower);
+    network.stall(leader.host, follower.host);
+    await sim.pass(heartbeatMs);
+    network.cut(follower.host, leader.host);
+    await sim.pass(leaseMs / 2);
+    network.release(leader.host, follower.host);
+    await sim.pass(leaseMs / 2);
+    sim.expect('I4: a lease counts from its heartbeat', life.leaseHeldFor(0), false);
+  },
+
+  'the leader gets heartbeats but reaches no quorum': [
+    // Raft itself is slow to notice, so that only the rule for leases applies.
+    { ...calmEcc(), timings: { ...CALM_RAFT.timings, electionTicks: 24 } },
+    async (sim) => {
+      const { leader, world } = sim;
+      for (const { host } of world.nodes) world.network.cutAlone(leader.host, host);
+      await sim.pass(minElectionTimeoutMs + leaseMs + heartbeatMs);
+      sim.expect('I4: no lease is granted without a quorum', sim.plane(leader).life.leaseHeldFor(0), false);
+    },
+  ],
+
+  'a primary with broken data links does not release its group': [
+    calmEcc({ timings: { ...ECC.timings, linkTimeoutMs: 600 } }),
+    async (sim) => {
+      const plane = sim.plane(sim.primary(A));
+      const deliver = plane.onEvents.bind(plane);
+      plane.onEvents = (events) => deliver(events.filter(({ type }) => type !== 'let-go'));
+      sim.stallReplication(A);
+      await sim.failOver(A, () => void sim.transact([], [A]));
+      plane.onEvents = deliver;
+    },
+  ],
+};

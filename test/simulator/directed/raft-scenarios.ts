@@ -1,0 +1,155 @@
+/** Forces interleavings of raft mode and of membership that random runs seldom reach. */
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1 } from '../../../src/base/bytes.js';
+import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
+import { bondTo } from '../../../src/grpc/cluster-bond.js';
+import { asScript } from '../as-script.js';
+import type { SimNode } from '../node.js';
+import { RequestSender } from '../requests.js';
+import { CALM_RAFT } from './calm-parameters.js';
+import { A, type Director, lifeOf, type Scenario, setOf } from './director.js';
+
+function restartEmpty(node: SimNode): void {
+  node.crash();
+  node.loseDisk();
+  node.start();
+}
+
+function handOver(sim: Director): Promise<SimNode> {
+  return sim.failOver(A, (node) => lifeOf(node).controlThread.post(() => lifeOf(node).control.handOverLeadership()));
+}
+
+async function sendForeignWrite(sim: Director, { clientAddress }: SimNode): Promise<void> {
+  const client = { host: 'client', thread: lifeOf(sim.leader).dataThread };
+  const sender = new RequestSender(
+    sim.world,
+    client,
+    sim.world.prng,
+    bondTo(() => 'another cluster'),
+  );
+  await sender.execute(clientAddress, setOf(A, '1'), 5_000, false).catch(asDcacheError);
+  sim.expect('a write for another cluster has no effect', await sim.exec(`get ${A}`), [null]);
+}
+
+export const RAFT_SCENARIOS: Record<string, Scenario> = {
+  'a single node commits a write': [{ ...CALM_RAFT, nodes: 1 }, (sim) => sim.write(A)],
+  'three nodes commit a write': [CALM_RAFT, (sim) => sim.write(A)],
+
+  'a leader returns with a conflicting tail after two elections': [
+    CALM_RAFT,
+    async (sim) => {
+      const leader = sim.leader;
+      const replies = [];
+      sim.isolate(leader);
+      for (let i = 0; i < 12; i++) {
+        replies.push(
+          lifeOf(leader)
+            .execute(setOf(`lost${i}`, 'x'.repeat(1_000)), 5_000, false)
+            .catch(asDcacheError),
+        );
+        await sim.pass(10);
+      }
+      await sim.until('another node leads', () => (sim.world.leader() ?? leader) !== leader);
+      for (let i = 0; i < 2; i++) await sim.ask(sim.leader, setOf(A, '1'));
+      await handOver(sim);
+      sim.world.network.heal();
+      for (const [i, reply] of (await Promise.all(replies)).entries()) {
+        if (reply instanceof DcacheError) continue;
+        const found = await sim.ask(sim.leader, { type: 'inspect', key: fromLatin1(`lost${i}`) });
+        sim.expect('an acknowledged write exists', 'found' in found && found.found);
+      }
+    },
+  ],
+
+  'a deposed leader is asked to read': [
+    CALM_RAFT,
+    async (sim) => {
+      sim.isolate(sim.leader);
+      const former = await sim.depose(A);
+      await sim.write(A);
+      void sim.transact([A], [], former);
+      lifeOf(former).resume();
+      await sim.pass();
+    },
+  ],
+
+  'a snapshot overtakes the removal of older ones': [
+    { ...CALM_RAFT, snapshots: { minLogBytes: 300, keptEntries: 0 } },
+    async (sim) => {
+      sim.leader.disk.folder.removalDelayMs = 100;
+      for (let i = 0; i < 40; i++) await sim.ask(sim.leader, setOf(A, 'x'.repeat(300)));
+      await sim.pass(200);
+    },
+  ],
+
+  'a write for another cluster reaches the leader': [CALM_RAFT, (sim) => sendForeignWrite(sim, sim.leader)],
+
+  'a write for another cluster reaches a node without a cluster': [
+    CALM_RAFT,
+    (sim) => {
+      const node = sim.follower;
+      restartEmpty(node);
+      return sendForeignWrite(sim, node);
+    },
+  ],
+
+  'a peer finds a moved node before it hears from it': [
+    CALM_RAFT,
+    async (sim) => {
+      const node = sim.follower;
+      node.crash();
+      node.move(sim.world.machines.unused());
+      await sim.pass();
+      const peer = sim.world.nodes.find((other) => other !== node && other !== sim.leader);
+      assert(peer !== undefined, 'there is a third node');
+      // The greeting of the moved node is lost, and the peer learns the address from the log before it is repeated.
+      sim.world.network.cut(node.host, peer.host);
+      lifeOf(peer).controlThread.pause();
+      node.start();
+      await sim.pass(300);
+      sim.world.network.heal();
+      lifeOf(peer).resume();
+      await sim.pass(200);
+      await sim.failOver(A);
+    },
+  ],
+
+  'one of eight founders loses its disk': [
+    { ...CALM_RAFT, nodes: 8 },
+    async (sim) => {
+      restartEmpty(sim.follower);
+      await sim.untilHealthy();
+    },
+  ],
+
+  'dictionaries change while writes are in flight': [
+    { ...CALM_RAFT, compresses: true, network: { ...CALM_RAFT.network, minDelayMs: 30, maxDelayMs: 30 } },
+    async (sim) => {
+      for (let i = 0; i < 300; i++) {
+        void sim.ask(sim.leader, setOf(`user${i}`, `{"id":${i},"name":"somebody","roles":["reader"]}`.repeat(3)));
+        await sim.pass(5);
+      }
+    },
+  ],
+
+  'the leader changes while clients are blocked': [
+    { ...CALM_RAFT, workload: { ...CALM_RAFT.workload, queueWorkers: 8 } },
+    async (sim) => void (await handOver(sim)),
+  ],
+
+  'a write commits after a time-sliced script has read its key': [
+    CALM_RAFT,
+    async (sim) => {
+      const append = { type: 'append', key: fromLatin1(A), value: fromLatin1('x') } as const;
+      const script = asScript(append, false, true);
+      assert(script !== undefined, 'a script can append');
+      const rounds = 20;
+      for (let i = 0; i < rounds; i++) {
+        const scripted = sim.pass(1).then(() => sim.ask(sim.leader, script.request));
+        await sim.pass(i / 8);
+        await Promise.all([scripted, sim.ask(sim.leader, append)]);
+      }
+      sim.expect('I27: a time-sliced script is atomic', await sim.exec(`strlen ${A}`), [2 * rounds]);
+    },
+  ],
+};

@@ -1,0 +1,171 @@
+/** Forces interleavings of ecc mode that random runs seldom reach (docs/internals/replication.md). */
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1 } from '../../../src/base/bytes.js';
+import { sameMember } from '../../../src/cluster/map/cluster-map.js';
+import { Invalidation } from '../../../src/store/watch/invalidations.js';
+import type { SimNode } from '../node.js';
+import { Trace } from '../trace.js';
+import { World } from '../world.js';
+import { calmEcc, ECC, withJournals } from './calm-parameters.js';
+import { A, B, C, type Director, FILLER, fillerKeys, lifeOf, type Scenario, setOf } from './director.js';
+
+/** Gives a copy of A to a near cache that answers no recall and has the slowest allowed clock. Returns when it expires. */
+function promiseCopy(sim: Director): number {
+  const { time } = sim.world;
+  const copy = sim.plane(sim.primary(A)).holdable(fromLatin1(A));
+  assert(copy !== undefined, 'the primary can promise a copy');
+  const recall = (_partition: number, _tag: unknown, untilMs: number): Invalidation => {
+    const invalidation = new Invalidation();
+    time.at(untilMs, () => invalidation.end());
+    return invalidation;
+  };
+  return time.nowMs + copy.holds.promise({ recall }, copy.tag) * (1 + ECC.timings.driftPercent / 100);
+}
+
+async function cutPowerDuringFlush(sim: Director, node: SimNode): Promise<void> {
+  await sim.write(A);
+  sim.plane(node).disk.isHung = true;
+  // The first write is in flight, and may survive.
+  for (let i = 0; i < 2; i++) {
+    void sim.transact([], [A]);
+    await sim.pass();
+  }
+  sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+}
+
+export const REPLICATION_SCENARIOS: Record<string, Scenario> = {
+  'a miss of an earlier primary is used after a delete': async (sim) => {
+    const read = { type: 'get', key: fromLatin1(A), notesMiss: true } as const;
+    const reply = await sim.ask(sim.primary(A), read);
+    assert('miss' in reply && reply.miss !== undefined, 'the miss has a name');
+    await sim.exec(`del ${A}`);
+    await sim.failOver(A);
+    await sim.ask(sim.primary(A), read);
+    await sim.ask(sim.primary(A), { ...setOf(A, 'stale'), condition: { type: 'absent', miss: reply.miss } });
+    sim.expect('I14: a computed value follows no newer write', await sim.exec(`get ${A}`), [null]);
+  },
+
+  'a primary is paused together with its clock': [
+    calmEcc({ clocksStandStill: true }),
+    async (sim) => {
+      const { machine, dataThread } = lifeOf(sim.primary(A));
+      machine.stop();
+      dataThread.pause();
+      sim.isolate(sim.primary(A));
+      const former = await sim.depose(A);
+      await sim.write(A);
+      void sim.transact([A], [], former);
+      lifeOf(former).resume();
+      await sim.pass();
+    },
+  ],
+
+  'a learner restarts after two of three primaries have declared it': async (sim) => {
+    const learner = sim.parityHolder(0);
+    await sim.write(A, B, C);
+    learner.crash();
+    sim.stallReplication(C, [learner]);
+    learner.start();
+    await sim.pass(2_000);
+    for (const key of [A, B]) lifeOf(sim.primary(key)).dataThread.pause();
+    learner.crash();
+    sim.ecc.net.heal();
+    learner.start();
+    await sim.pass(1_500);
+  },
+
+  'a record with a flipped bit is read': async (sim) => {
+    const plane = sim.plane(sim.primary(A));
+    await sim.fill(A);
+    sim.world.faults.add('bit flipped in a segment');
+    sim.expect('a bit flips', sim.ecc.segmentFlips.flipSome(plane.life, sim.world.prng) !== undefined);
+    for (const key of fillerKeys(A))
+      sim.expect('a read returns what was written', await sim.exec(`get ${key}`), [FILLER]);
+    plane.scrub();
+  },
+
+  'another cluster is founded at the address of a dead node': async (sim) => {
+    const { world } = sim;
+    const [node] = world.nodes;
+    node?.crash();
+    node?.move(world.machines.unused());
+    const deps = { name: 'its neighbour', trace: new Trace(undefined), logger: undefined, beside: world };
+    const neighbour = new World(0, calmEcc(), deps);
+    for (const each of neighbour.nodes) each.start();
+    await sim.until('the neighbour serves', () => neighbour.mode.disagreement() === undefined);
+    await sim.pass(1_500);
+    for (const each of neighbour.nodes) each.crash();
+  },
+
+  'a write with an event is not committed': async (sim) => {
+    let events = 0;
+    lifeOf(sim.primary(A)).watch.listen('$', () => void events++);
+    sim.stallReplication(A);
+    const write = sim.ask(sim.primary(A), setOf(A, '1'));
+    await sim.pass();
+    sim.expect('I25: an event waits for its commit', events, 0);
+    sim.ecc.net.heal();
+    await write;
+    sim.expect('I25: a committed event is published', events, 1);
+  },
+
+  'a key is written while a silent near cache holds it': async (sim) => {
+    const expiresAtMs = promiseCopy(sim);
+    await sim.write(A);
+    sim.expect('I30: a write waits for the copy', sim.world.time.nowMs >= expiresAtMs);
+  },
+
+  'a primary hands over while a silent near cache holds its key': async (sim) => {
+    // A new Raft leader moves no primary at first.
+    await sim.pass(1_000);
+    const former = sim.primary(A);
+    const expiresAtMs = promiseCopy(sim);
+    void sim.plane(former).leave();
+    await sim.until('another node takes over', () => sim.primary(A) !== former);
+    sim.expect('I30: a handover waits for the copy', sim.world.time.nowMs >= expiresAtMs);
+    former.crash();
+  },
+
+  'power fails while a replica flushes': [
+    withJournals('always'),
+    (sim) => cutPowerDuringFlush(sim, sim.parityHolder(0)),
+  ],
+  'power fails while a primary flushes': [withJournals('always'), (sim) => cutPowerDuringFlush(sim, sim.primary(A))],
+
+  'a parity shard changes while its image is written': [
+    withJournals('always', {
+      settings: [
+        { atMs: 0, persist: 'stop' },
+        { atMs: 2_000, persist: 'always' },
+      ],
+    }),
+    async (sim) => {
+      const { disk } = sim.plane(sim.parityHolder(0));
+      disk.hungImages.add(0);
+      await sim.fill(A);
+      await sim.until('the first image is begun', () => disk.isBusyWithImage(0));
+      await sim.fill(B);
+      disk.hungImages.clear();
+      await sim.until('the image is written', () => !disk.isBusyWithImage(0));
+      await sim.pass(1_000);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
+
+  'power fails before the first image of a new journal': [
+    withJournals('always', { beginAfterStop: true }),
+    async (sim) => {
+      await sim.write(A);
+      await sim.stopAll();
+      sim.ecc.powerCuts.switchJournalsOn();
+      sim.startAll();
+      const planes = sim.world.nodes.map((node) => sim.plane(node));
+      for (const { disk } of planes) disk.hungImages.add(0);
+      await sim.until('the members resume', () =>
+        planes.every(({ life }) => life.group(0)?.inSync.some((member) => sameMember(member, life.self))),
+      );
+      await sim.pass(200);
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+    },
+  ],
+};

@@ -1,0 +1,17 @@
+/** Lists the directed scenarios by name. */
+import { COMMIT_SCENARIOS } from './commit-scenarios.js';
+import type { Scenario } from './director.js';
+import { LEASE_SCENARIOS } from './lease-scenarios.js';
+import { LOCK_SCENARIOS } from './lock-scenarios.js';
+import { RAFT_SCENARIOS } from './raft-scenarios.js';
+import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
+
+export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
+  Object.entries({
+    ...LOCK_SCENARIOS,
+    ...COMMIT_SCENARIOS,
+    ...LEASE_SCENARIOS,
+    ...RAFT_SCENARIOS,
+    ...REPLICATION_SCENARIOS,
+  }),
+);
