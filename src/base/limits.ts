@@ -30,6 +30,8 @@ export const LIMITS = {
   maxProgramElementBytes: 104 * MIB,
   /** Limits the buckets and overflow records that one log entry writes (store/atomic-limit.ts). */
   maxLargeChangeBytes: 44 * MIB,
+  /** Limits the pages of large strings that one transaction writes (store/segments/patches.ts). */
+  maxPatchBytes: 18 * MIB,
   /**
    * Limits the elements that one atomic pop or stream read delivers from a key, and the total bytes that those of one
    * script or transaction deliver.
@@ -333,6 +335,10 @@ assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions < 31, 'a set of posit
 assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions <= LIMITS.maxNodes, 'a group fits its cluster');
 assert(LIMITS.maxEntriesPerChange * LIMITS.maxEntryBytes >= 2 * LIMITS.maxValueBytes, 'the largest change has indexes');
 assert(LIMITS.maxDataMessageBytes >= LIMITS.maxLargeChangeBytes + 8 * MIB, 'a change of a hash fits a message');
+assert(
+  LIMITS.maxDataMessageBytes > LIMITS.maxLargeChangeBytes + LIMITS.maxPatchBytes + LIMITS.maxTransactionBytes,
+  'all writes of a transaction fit a message',
+);
 assert(LIMITS.maxLargeChangeBytes < LIMITS.maxValueBytes, 'a write of large elements fits a client message');
 assert(LIMITS.maxEntryBytes >= 4 * LIMITS.maxKeyBytes, 'an entry holds records of the longest key');
 assert(LIMITS.maxDataFrameBytes <= LIMITS.maxDataMessageBytes, 'the largest frame is one of a single message');

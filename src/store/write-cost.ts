@@ -5,8 +5,10 @@
  */
 import { LIMITS } from '../base/limits.js';
 import { keyCommandOf } from './commands/key-commands.js';
+import { costOfPatches } from './commands/patch-cost.js';
 import { growthBytes, valueSteps, withoutLastDeletes } from './commands/transaction.js';
 import { HEAD_VALUE_BYTES } from './segments/fragments.js';
+import { isPatch } from './segments/patches.js';
 import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './segments/record.js';
 import { segmentCharge } from './segments/segment.js';
 import { prepareChange } from './commands/change-hash.js';
@@ -50,6 +52,7 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   const command = keyCommandOf(request);
   if (command.writes === 'nothing') return FREE;
   if (request.type === 'change-hash') return costOfChange(store, request);
+  if (request.type === 'overwrite' && isPatch(store, request)) return costOfTransaction(store, [request], nowMs);
   const isThere = store.lookUp(request.key, nowMs) === 'hit';
   const oldBytes = isThere ? store.entry.valueBytes : 0;
   if (command.writes === 'lifetime') return isThere ? costOfLifetime(store, request.key, oldBytes) : FREE;
@@ -92,7 +95,8 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
   let [bytes, recordsBytes, grows] = [0, 0, false];
   const bytesOf = (key: Uint8Array): number | undefined =>
     store.lookUp(key, nowMs) === 'hit' ? store.entry.valueBytes : undefined;
-  for (const { request, before, written } of valueSteps(requests, bytesOf)) {
+  const patches = costOfPatches(store, requests);
+  for (const { request, before, written } of valueSteps(patches.others, bytesOf)) {
     if (written === undefined) continue;
     if (request.type === 'change-hash') continue;
     bytes += FIXED_BYTES;
@@ -104,10 +108,18 @@ function costOfTransaction(store: SegmentStore, requests: readonly KeyRequest[],
   const hashes = placedBuckets(store, keyBytes, runs);
   bytes += hashes.bytes;
   grows ||= hashes.grows;
+  if (patches.records > 0) {
+    bytes += placedBuckets(store, keyBytes, { ...NO_COST, bytes: patches.bytes, records: patches.records }).bytes;
+    grows = true;
+  }
   if (bytes === 0) return FREE;
   const openings = Math.ceil(recordsBytes / largestBytes) * opening(store, Math.min(recordsBytes, largestBytes));
-  const others = requests.filter(({ type }) => type !== 'change-hash');
-  return { bytes: bytes + recordsBytes + openings, grows, growthBytes: runs.growth + growthBytes(others, bytesOf) };
+  const others = patches.others.filter(({ type }) => type !== 'change-hash');
+  return {
+    bytes: bytes + recordsBytes + openings,
+    grows,
+    growthBytes: runs.growth + patches.growth + growthBytes(others, bytesOf),
+  };
 }
 
 /**

@@ -338,13 +338,12 @@ function fieldsHandled(overlay: TransactionOverlay, request: KeyRequest, reply: 
 
 function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {
   if (request.type === 'change-hash') return requestBytes(request);
-  if (reply.type === 'append' || reply.type === 'overwrite') return reply.valueBytes;
+  if (reply.type === 'append') return reply.valueBytes;
+  if (request.type === 'overwrite' && reply.type === 'overwrite')
+    return overlay.costOfRange(request.key, request.value.length, true);
   if (request.type !== 'get' || reply.type !== 'get') return 0;
   if (request.range === undefined) return reply.value?.length ?? 0;
-  // For a part of a value all of it is looked at, unless it is large.
-  const whole = overlay.execute({ type: 'inspect', key: request.key });
-  const bytes = whole.type === 'inspect' ? whole.valueBytes : 0;
-  return bytes > LIMITS.maxTransactionBytes ? (reply.value?.length ?? 0) : bytes;
+  return overlay.costOfRange(request.key, reply.value?.length ?? 0, false);
 }
 
 function elsewhere(name: string, isCluster: boolean): CommandError {

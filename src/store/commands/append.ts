@@ -42,12 +42,15 @@ export const overwrite = {
   isOfVersion2: () => true,
   writtenBytes: ({ offset, value }, before) => Math.max(before, offset + value.length),
   answeredBytes: () => 0,
-  decide(keys, { key, offset, value: patch }) {
+  decide(keys, request) {
+    const { key, offset, value: patch } = request;
     const before = keys.findString(key);
     const valueBytes = before === undefined ? 0 : keys.segments.entry.valueBytes;
     if (patch.length === 0) return { type: 'overwrite', valueBytes, version: before?.version ?? 0 };
     const refusal = lengthRefusal(Math.max(valueBytes, offset + patch.length));
     if (refusal !== undefined) return refusal;
+    const patched = keys.tryPatch(request);
+    if (patched !== undefined) return patched;
     const value = overwritten(before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), offset, patch);
     const version = keys.put(key, value, before?.expiresAtMs ?? Infinity);
     return { type: 'overwrite', valueBytes: value.length, version };

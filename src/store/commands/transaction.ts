@@ -16,6 +16,7 @@ import { RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { StoreKeys, RequestOf, WriteCommand } from './command.js';
 import { executeAll, costOfRuns } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
+import { costOfPatches, patchRefusal } from './patch-cost.js';
 import { type Present, wallExpiry } from './write-options.js';
 
 const KIND = 14;
@@ -53,7 +54,9 @@ export const transaction = {
       keys.find(key) === undefined ? undefined : keys.segments.entry.valueBytes;
     for (const { key } of unchanged) keys.dropExpired(key);
     for (const request of requests) keys.dropOver(request);
-    const refusal = transactionRefusal(requests, bytesOf, keys.segments.cap.hasLargeElements);
+    const patches = costOfPatches(keys.segments, requests);
+    const refusal =
+      patchRefusal(patches) ?? transactionRefusal(patches.others, bytesOf, keys.segments.cap.hasLargeElements);
     if (refusal !== undefined) return refusal;
     const answered = requests.reduce((sum, request) => sum + fieldsAnswered(keys, request), 0);
     if (answered > LIMITS.maxTransactionBytes) return tooMuch(`return ${answered} bytes`);
@@ -66,10 +69,10 @@ export const transaction = {
     const { cap, room } = keys.segments;
     if (cap.isLimited && cap.knowsCollections) {
       // Pages are written anew by a pop as well, and a full store has to let that through.
-      const others = requests.filter(({ type }) => type !== 'change-hash');
-      keys.segments.admitGrowth(growth + growthBytes(others, bytesOf), mayUseReserve);
+      const others = patches.others.filter(({ type }) => type !== 'change-hash');
+      keys.segments.admitGrowth(growth + patches.growth + growthBytes(others, bytesOf), mayUseReserve);
       const ofOthers = recordsBytes(others, bytesOf);
-      room.promise(bytes + ofOthers, ofOthers);
+      room.promise(bytes + patches.bytes + ofOthers, ofOthers);
     } else if (cap.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };

@@ -19,9 +19,13 @@ import {
   type Lifetime,
   type ReadReply,
   type SeenKey,
+  type WriteReply,
   wrongTypeError,
 } from '../requests.js';
+import { STANDARD_LAYOUT } from '../segments/layout.js';
+import { longestPatchedKey, type Patch } from '../segments/patches.js';
 import { OverlayFields } from './overlay-fields.js';
+import { CHUNK_BYTES, PatchedString } from './patched-string.js';
 
 /** Reads the current state of a stored key. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
@@ -58,8 +62,8 @@ export class OverlayKey implements ValueKeys {
   /** An overlay has only wall-clock times, because it reads and writes the store as a client does. */
   readonly clockOffsetMs = 0;
   /**
-   * The key's content. A number is the length of a stored string that has not been read yet, and undefined means that
-   * the key does not exist.
+   * The key's content. A number is the length of a stored string that has not been read yet, or of a patched one.
+   * Undefined means that the key does not exist.
    */
   content: Uint8Array | number | OverlayFields | undefined;
   /** The expiry time, or Infinity if the key never expires. */
@@ -78,8 +82,14 @@ export class OverlayKey implements ValueKeys {
    * The writes of earlier scripts to a string. Each value gets its own version, as users of the client library expect.
    */
   private earlier: KeyRequest[] | undefined;
+  /** Set while parts of the string are overwritten. `first` are the writes that produce what they apply to. */
+  private patched: { readonly string: PatchedString; readonly first: readonly KeyRequest[] } | undefined;
   private readonly read: ReadKey;
-  private readonly overlay: { readonly listener: KeyListener | undefined; readonly remote: RemoteKeys | undefined };
+  private readonly overlay: {
+    readonly listener: KeyListener | undefined;
+    readonly remote: RemoteKeys | undefined;
+    readonly allowsLargeElements: boolean;
+  };
 
   /** @param isStoreStill Whether the store stays unchanged for as long as the key is used. */
   constructor(overlay: OverlayKey['overlay'], key: Uint8Array, read: ReadKey, timeMs: number, isStoreStill = true) {
@@ -149,6 +159,7 @@ export class OverlayKey implements ValueKeys {
     if (typeof this.content === 'number') {
       if (this.content > LIMITS.maxTransactionBytes && this.overlay.listener?.admitsLargeString(this.content) !== true)
         this.checkSize();
+      if (this.patched !== undefined) return this.patched.string.read(0, this.content);
       this.content = this.ask({ type: 'get', key: this.seen.key }) ?? EMPTY_BYTES;
     }
     assert(this.content instanceof Uint8Array, 'a string has been found');
@@ -159,9 +170,49 @@ export class OverlayKey implements ValueKeys {
   range(range: NonNullable<GetRequest['range']>): Uint8Array {
     const { content, valueBytes } = this;
     const [from, end] = partOf(valueBytes, range);
-    const most = LIMITS.maxTransactionBytes;
-    if (typeof content !== 'number' || valueBytes <= most || end - from > most) return this.value().subarray(from, end);
-    return this.ask({ type: 'get', key: this.seen.key, range }) ?? EMPTY_BYTES;
+    if (typeof content !== 'number' || valueBytes <= this.wholeReadBytes || end - from > LIMITS.maxTransactionBytes)
+      return this.value().subarray(from, end);
+    return this.patched?.string.read(from, end) ?? this.ask({ type: 'get', key: this.seen.key, range }) ?? EMPTY_BYTES;
+  }
+
+  /** A string up to this size is read whole, because it is one record or because each read is a round trip. */
+  get wholeReadBytes(): number {
+    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : LIMITS.maxTransactionBytes;
+  }
+
+  get isPatched(): boolean {
+    return this.patched !== undefined;
+  }
+
+  tryPatch({ key, offset, value }: Patch): WriteReply | undefined {
+    const { remote, allowsLargeElements } = this.overlay;
+    const valueBytes = Math.max(this.valueBytes, offset + value.length);
+    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : LIMITS.maxTransactionBytes)) return undefined;
+    if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
+    checkKey(key);
+    this.onlyWrite = undefined;
+    const patched = this.patched ?? {
+      string: this.asPatchedString(),
+      first: this.isReplaced ? this.ownWrites(false) : [],
+    };
+    patched.string.write(offset, value);
+    if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
+    this.patched = patched;
+    this.content = valueBytes;
+    this.isReplaced = true;
+    return { type: 'overwrite', valueBytes, version: this.seen.version };
+  }
+
+  private asPatchedString(): PatchedString {
+    const { content, seen } = this;
+    if (typeof content === 'number' && content > this.wholeReadBytes) {
+      return new PatchedString(
+        content,
+        (first, end) => this.ask({ type: 'get', key: seen.key, range: { first, last: end - 1 } }) ?? EMPTY_BYTES,
+      );
+    }
+    const base = content === undefined ? EMPTY_BYTES : this.value();
+    return new PatchedString(base.length, (from, end) => base.subarray(from, end));
   }
 
   part(from: number, end: number): Uint8Array {
@@ -199,6 +250,7 @@ export class OverlayKey implements ValueKeys {
     checkKey(key);
     if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
     this.content = content;
+    this.patched = undefined;
     this.expiresAtMs = expiresAtMs;
     this.isReplaced = true;
     return this.seen.version;
@@ -208,6 +260,7 @@ export class OverlayKey implements ValueKeys {
     if (this.content === undefined) return false;
     this.overlay.listener?.onDeleted(this.seen.key);
     this.content = undefined;
+    this.patched = undefined;
     this.expiresAtMs = Infinity;
     this.isReplaced = true;
     return true;
@@ -257,6 +310,15 @@ export class OverlayKey implements ValueKeys {
     const lifetime: Lifetime = expiresAtMs === Infinity ? FOREVER : { type: 'until', atMs: expiresAtMs };
     const expiry = (before: number): KeyRequest[] =>
       before === expiresAtMs ? [] : [{ type: 'expire', key, lifetime }];
+    if (this.patched !== undefined) {
+      const { first, string } = this.patched;
+      // Delayed writes must not find the string expired, and a TTL that they change first is suspended until then.
+      const suspendsTtl = this.overlay.remote !== undefined && seen.expiresAtMs !== null && first.length === 0;
+      const before: readonly KeyRequest[] = suspendsTtl ? [{ type: 'expire', key, lifetime: FOREVER }] : first;
+      const after: KeyRequest[] =
+        before.length > 0 ? [{ type: 'expire', key, lifetime }] : expiry(seen.expiresAtMs ?? Infinity);
+      return [...before, ...string.writes(key), ...after];
+    }
     if (fields === undefined) {
       if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);
       return [

@@ -27,6 +27,7 @@ import {
 import { type CollectionHost, OverlayCollection } from './overlay-collection.js';
 import { OverlayFields } from './overlay-fields.js';
 import { type KeyListener, OverlayKey, type ReadKey, type RemoteKeys } from './overlay-key.js';
+import { CHUNK_BYTES } from './patched-string.js';
 
 export type { KeyListener, ReadKey };
 
@@ -112,6 +113,13 @@ export class TransactionOverlay implements CollectionHost {
     // A collection keeps its kind, so the same function has decoded it.
     if (fields.opened?.isReusable === true) return fields.opened as Open;
     return (fields.opened = decode(new OverlayCollection(this, key, fields)));
+  }
+
+  /** Returns the bytes that were handled in order to read or overwrite `bytes` of a string. */
+  costOfRange(name: Uint8Array, bytes: number, isWrite: boolean): number {
+    const { valueBytes, wholeReadBytes, isPatched } = this.keyOf(name);
+    if (isWrite) return isPatched ? bytes + CHUNK_BYTES : valueBytes;
+    return valueBytes > wholeReadBytes ? bytes : valueBytes;
   }
 
   onField(bytes: number): void {

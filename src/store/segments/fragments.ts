@@ -8,7 +8,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { segmentOf } from './layout.js';
-import { read48, type RecordView, write48 } from './record.js';
+import { read48, RECORD_HEAD, type RecordView, write48 } from './record.js';
 
 export const HEAD_VALUE_BYTES = 16;
 
@@ -34,6 +34,11 @@ export function decodeHeadValue(view: RecordView): HeadValue {
     count: read32(bytes, keyEnd + 6),
     valueBytes: read48(bytes, keyEnd + 10),
   };
+}
+
+/** Returns whether the record is the head of a string that has been patched (extents.ts). */
+export function hasExtents(view: RecordView): boolean {
+  return view.kind === RECORD_HEAD && view.valueBytes > HEAD_VALUE_BYTES;
 }
 
 /** Every access to a large collection decodes its head, and a DataView would cost more than the rest. */
@@ -87,10 +92,10 @@ export class HeadlessFragments {
     this.totalBytes = 0;
   }
 
-  /** Records that the fragments with these tags, of the value written at `version`, now have their head. */
-  adopt(version: number, tags: ReadonlySet<number>): void {
+  /** Records that the fragments of the value written at `version`, or those with `tags`, now have their head. */
+  adopt(version: number, tags?: ReadonlySet<number>): void {
     for (const fragment of this.byLocation.values()) {
-      if (fragment.version === version && tags.has(fragment.tag)) this.forget(fragment.location);
+      if (fragment.version === version && tags?.has(fragment.tag) !== false) this.forget(fragment.location);
     }
   }
 

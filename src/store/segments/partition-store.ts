@@ -10,7 +10,7 @@
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { hashBytes } from './byte-hash.js';
-import { decodeHeadValue, type HeadlessFragment, HeadlessFragments } from './fragments.js';
+import { decodeHeadValue, hasExtents, type HeadlessFragment, HeadlessFragments } from './fragments.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
 import type { KeyHash } from '../index/key-hash.js';
 import { type Location, type SegmentLayout, locationAt, offsetOf, segmentOf } from './layout.js';
@@ -518,6 +518,8 @@ export class PartitionStore implements LocationCommands {
   private adoptFragments(head: RecordView, keyTag: number): void {
     if (this.headless.count === 0) return;
     const { version, count } = decodeHeadValue(head);
+    // A patch writes a few of thousands of pages.
+    if (hasExtents(head)) return this.headless.adopt(version);
     const tags = new Set<number>();
     for (let number = 0; number < count; number++) tags.add(this.hash.fragmentTag(keyTag, version, number));
     this.headless.adopt(version, tags);

@@ -47,7 +47,7 @@ const EXPIRY_PER_WRITE_BYTES = 128;
 const CHANGE_BYTES = 32;
 export class SegmentStore {
   readonly partition: PartitionStore;
-  private readonly commands: LocationCommands;
+  readonly commands: LocationCommands;
   readonly cap: MemoryCap;
   readonly placement: Placement;
   readonly cleaner: Cleaner;

@@ -5,6 +5,8 @@
 import type { ByteSlab } from '../../base/bytes.js';
 import type { ValuePacker } from '../../compression/value-packer.js';
 import { type Collection, collectionOf } from '../collection.js';
+import { visitRange } from './extents.js';
+import { hasExtents } from './fragments.js';
 import { offsetOf, segmentOf } from './layout.js';
 import type { PartitionStore } from './partition-store.js';
 import type { RecordView } from './record.js';
@@ -103,13 +105,15 @@ export class StoredEntry {
     end: number,
     target: Uint8Array = new Uint8Array(Math.max(0, Math.min(end, this.valueBytes) - from)),
   ): Uint8Array {
-    let at = 0;
+    const isPatched = hasExtents(this.record);
+    let at = isPatched ? from : 0;
     const take = (bytes: Uint8Array): void => {
       if (at < end && at + bytes.length > from)
         target.set(bytes.subarray(Math.max(0, from - at), end - at), Math.max(0, at - from));
       at += bytes.length;
     };
-    if (!isHead(this.record.kind)) take(this.value());
+    if (isPatched) visitRange(this.store, this.record, from, end, take);
+    else if (!isHead(this.record.kind)) take(this.value());
     else this.values.eachFragment(this.record, take);
     this.reread();
     return target;

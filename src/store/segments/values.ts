@@ -6,7 +6,8 @@
 import { assert } from '../../base/assert.js';
 import { packedLength } from '../../compression/value-packer.js';
 import { recounted, MARK_BYTE, type MarkedCounts, NONE_MARKED } from '../databases.js';
-import { decodeHeadValue, encodeHeadValue } from './fragments.js';
+import { visitRange } from './extents.js';
+import { decodeHeadValue, encodeHeadValue, hasExtents } from './fragments.js';
 import { recordsUnder, type VisitContent } from '../hashes/bucket-records.js';
 import { decodeHashHead } from '../hashes/hash-head.js';
 import { LazyFree } from '../hashes/lazy-free.js';
@@ -35,6 +36,7 @@ import type { KeyEventBuffer } from '../watch/key-event-buffer.js';
  * stays empty.
  */
 export const MIN_FRAGMENT_BYTES = 2048;
+const MOST_COMPLETE_RUNS = 4096;
 const NO_REFS = new RecordRefs();
 /** A collection with at most this many buckets is deleted in one step, because freeing it lazily would cost more. */
 const FEW_BUCKETS = 16;
@@ -68,6 +70,11 @@ export class Values {
   private readonly commands: LocationCommands;
   private readonly placement: Placement;
   private readonly refs = new RecordRefs();
+  /**
+   * The fragment versions of patched strings that are known to have all their pages, which are too many to check at each
+   * lookup. It is cleared whenever a fragment is removed without its head, and is not part of the state.
+   */
+  private readonly completeRuns = new Set<number>();
   private expiringBytesTotal = 0;
   /**
    * The count of large values, which gives each its own version for its fragments. It is part of the replicated state.
@@ -110,6 +117,7 @@ export class Values {
   }
 
   restore(expiringBytes: number, largeCount: number, keyCount: number, marked: MarkedCounts): void {
+    this.completeRuns.clear();
     this.expiringBytesTotal = expiringBytes;
     this.largeCount = largeCount;
     this.keyTotal = keyCount;
@@ -121,6 +129,7 @@ export class Values {
    * cannot be distinguished. Their databases are unknown too, so the other databases keep their counts.
    */
   onLost(records: number): void {
+    this.completeRuns.clear();
     this.keyTotal = Math.max(0, this.keyTotal - records);
     this.expiringBytesTotal = Math.min(this.expiringBytesTotal, this.store.table.liveBytes);
   }
@@ -131,11 +140,17 @@ export class Values {
    */
   isBroken(tag: number, view: RecordView): boolean {
     if (view.kind !== RECORD_HEAD) return false;
-    const key = view.key().slice();
     const { version, count } = decodeHeadValue(view);
+    if (this.completeRuns.has(version)) return false;
+    const key = view.key().slice();
+    let remembers = hasExtents(view);
     for (let number = 0; number < count; number++) {
-      if (this.store.findFragment(key, tag, version, number) === 0 && this.store.unsettled === 0) return true;
+      if (this.store.findFragment(key, tag, version, number) !== 0) continue;
+      if (this.store.unsettled === 0) return true;
+      remembers = false;
     }
+    if (this.completeRuns.size === MOST_COMPLETE_RUNS) this.completeRuns.clear();
+    if (remembers) this.completeRuns.add(version);
     return false;
   }
 
@@ -294,6 +309,7 @@ export class Values {
    * only waits for the other fragments. Returns the bytes that have become dead.
    */
   removeFragments(view: RecordView, reason: RemoveReason): number {
+    this.completeRuns.clear();
     const records = recordsUnder(this.store, view);
     this.refs.clear();
     for (const number of records.all()) {
@@ -370,6 +386,7 @@ export class Values {
 
   /** Removes one fragment that never got a head, or whose value is being removed while its head is not local. */
   removeFragment(tag: number, location: Location, sizeBytes: number, reason: RemoveReason): void {
+    this.completeRuns.clear();
     this.refs.clear();
     this.refs.add(tag, location, sizeBytes);
     this.commands.remove(this.refs, reason);
@@ -392,7 +409,8 @@ export class Values {
 
   /** Visits the parts of a large value in order. */
   eachFragment(head: RecordView, visit: VisitContent): void {
-    recordsUnder(this.store, head).eachWithContent(visit);
+    if (hasExtents(head)) visitRange(this.store, head, 0, Infinity, visit);
+    else recordsUnder(this.store, head).eachWithContent(visit);
   }
 
   private collectFragments(head: RecordView, refs: RecordRefs): void {

@@ -5,6 +5,7 @@
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
+import { costOfPatches, patchRefusal } from '../../../store/commands/patch-cost.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../store/requests.js';
 import type { ScanRequest } from '../../../store/scan/scan-page.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../store/scripts.js';
@@ -231,6 +232,13 @@ export class SlowPath {
 
   /** Returns whether there is memory for the write now. If not, the request is parked or has been refused. */
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes = 0): boolean {
+    // The store cannot refuse the writes of a cross-partition transaction later.
+    const refusal =
+      write.type === 'transaction' ? patchRefusal(costOfPatches(this.deps.primary.store, write.requests)) : undefined;
+    if (refusal !== undefined) {
+      pending.failed(new DcacheError(refusal.code, refusal.message));
+      return false;
+    }
     const monotonicMs = this.deps.scheduler.nowMs();
     const askedAtMs = this.askedForMemory.get(pending) ?? monotonicMs;
     const verdict = this.admission.admit(
