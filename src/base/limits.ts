@@ -44,6 +44,8 @@ export const LIMITS = {
    */
   maxGroupReadEntries: 10_000,
   maxGroupReadBytes: 32 * MIB,
+  /** Limits the product of the two lengths in LCS, which determines its CPU time and memory. */
+  maxLcsCells: 2 ** 27,
   /** The maximum source size of a Redis script. No other request is served while it is compiled. */
   maxScriptBytes: 64 * KIB,
   /** The maximum number of steps of a script. No other request is served while it runs. */

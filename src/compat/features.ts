@@ -79,6 +79,8 @@ export const FEATURE_VERSIONS = {
   largeElements: 9,
   /** Programs of the plain Redis port may use keys of several partitions (actors/ecc/transactions/). */
   crossPartition: 9,
+  /** Every node executes the Redis commands that this version adds, such as those for bitmaps. */
+  valkey9Commands: 9,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -97,6 +97,11 @@ export function missingFeatureError(feature: Feature, what: string = feature): D
   return new DcacheError('INVALID_ARGUMENT', `${needed}: dcache cluster status lists the older nodes`);
 }
 
+/** Returns the refusal of a Redis command that needs a feature. */
+export function missingCommandError(feature: Feature, name: string): DcacheError {
+  return missingFeatureError(feature, feature === 'valkey9Commands' ? `${name.toUpperCase()} commands` : feature);
+}
+
 /** Returns the feature that the request needs and the cluster lacks, among those that cannot be emulated. */
 function missingFeature(request: KvRequest, features: Features): Feature | undefined {
   if (!features.collections && isAboutCollection(request)) return 'collections';

@@ -296,6 +296,7 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SUNION, and returns its size',
+    storesResult: true,
     handler: storing('sunionstore', union),
   },
   {
@@ -306,6 +307,7 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SINTER',
+    storesResult: true,
     handler: storing('sinterstore', intersection),
   },
   {
@@ -316,6 +318,7 @@ const ROWS: readonly CommandRow[] = [
     since: '1.0.0',
     usage: 'destination key [key ...]',
     summary: 'Stores the result of SDIFF',
+    storesResult: true,
     handler: storing('sdiffstore', difference),
   },
   {

@@ -177,7 +177,7 @@ function targetKeyIndex(args: readonly Buffer[]): Command['keys'] {
 const USAGE = 'key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]';
 
 function sorting(
-  row: Pick<Command, 'name' | 'flags' | 'since' | 'usage' | 'summary' | 'findKeys'>,
+  row: Pick<Command, 'name' | 'flags' | 'since' | 'usage' | 'summary' | 'findKeys' | 'storesResult'>,
   handler = sort,
 ): Command {
   const command: Command = toCommand('generic', {
@@ -226,6 +226,7 @@ export const SORT_COMMANDS: readonly Command[] = [
     usage: `${USAGE} [STORE destination]`,
     summary: 'Sorts the elements of a list, set or sorted set numerically or lexicographically',
     findKeys: targetKeyIndex,
+    storesResult: true,
   }),
   sorting(
     {

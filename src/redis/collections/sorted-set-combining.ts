@@ -199,6 +199,7 @@ function pairOf(form: Form, summary: string, since: string): readonly CommandRow
       usage: `destination ${KEYS}${options}`,
       summary: `Stores the result of ${form.name.toUpperCase()}, and returns its size`,
       findKeys: keysBehind(1),
+      storesResult: true,
       handler: storing({ ...form, name: `${form.name}store` }),
     },
   ];

@@ -80,7 +80,7 @@ function addOptionsIn(args: readonly Buffer[]): readonly [options: ReadonlySet<s
 const SCORED_MEMBERS: RepeatedElements = {
   start: (args) => addOptionsIn(args)[1],
   width: 2,
-  check: scoreArg,
+  check: (args, at) => scoreArg(arg(args, at)),
   copies: 4,
   reply: 'sum',
 };
@@ -95,7 +95,8 @@ const add: Handler = (context, args) => {
 const increment: Handler = (context, args) =>
   addAll(context, arg(args, 0), [{ score: scoreArg(arg(args, 1)), member: arg(args, 2) }], INCREMENT);
 
-function* addAll(
+/** @param options Those of ZADD, in lower case. */
+export function* addAll(
   context: CommandContext,
   key: Uint8Array,
   members: readonly ScoredMember[],

@@ -134,6 +134,7 @@ const ROWS: readonly CommandRow[] = [
     since: '6.2.0',
     usage: 'destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]',
     summary: 'Stores the result of ZRANGE, and returns its size',
+    storesResult: true,
     handler: storeRange,
   },
   {

@@ -229,7 +229,7 @@ const XDEL: CommandRow = {
   since: '5.0.0',
   usage: 'key id [id ...]',
   summary: 'Removes entries by ID',
-  elements: { ...COUNTED_ELEMENTS, check: readId },
+  elements: { ...COUNTED_ELEMENTS, check: (args, at) => readId(arg(args, at)) },
   handler: remove,
 };
 

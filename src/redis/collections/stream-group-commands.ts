@@ -317,7 +317,7 @@ const XACK: CommandRow = {
   since: '5.0.0',
   usage: 'key group id [id ...]',
   summary: 'Acknowledges pending entries',
-  elements: { ...COUNTED_ELEMENTS, start: () => 2, check: readId },
+  elements: { ...COUNTED_ELEMENTS, start: () => 2, check: (args, at) => readId(arg(args, at)) },
   handler: acknowledge,
 };
 

@@ -12,6 +12,7 @@ import { XINFO_COMMAND } from '../collections/stream-info.js';
 import { READ_COMMANDS } from '../collections/stream-read.js';
 import { CommandError, word, type Command } from '../exec/command.js';
 import { helpOf } from '../exec/command-rows.js';
+import { BITMAP_COMMANDS } from '../strings/bitmap-commands.js';
 import { aclCommands } from './acl-commands.js';
 import { CLUSTER_COMMANDS } from './cluster-commands.js';
 import { CONNECTION_COMMANDS } from './connection-commands.js';
@@ -31,6 +32,7 @@ import { TRANSACTION_COMMANDS } from './transaction-commands.js';
 const table = new Map<string, Command>();
 const groups = [
   STRING_COMMANDS,
+  BITMAP_COMMANDS,
   HASH_COMMANDS,
   SET_COMMANDS,
   SORTED_SET_COMMANDS,

@@ -1,5 +1,6 @@
 /** Implements MULTI and its related commands. exec/transaction.ts executes what they have queued. */
 import { LIMITS } from '../../base/limits.js';
+import { missingCommandError } from '../../compat/version-gate.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../exec/command.js';
 import { databaseBehind } from '../exec/database-number.js';
@@ -46,7 +47,16 @@ function end(client: RedisClient, command: string): Transaction & { readonly wat
 function execute(client: RedisClient): Promise<Reply> {
   const { queued, isBroken, watched } = end(client, 'EXEC');
   if (isBroken) throw new CommandError('EXECABORT Transaction discarded because of previous errors.');
-  return runTransaction(client, queued, watched);
+  const { service } = client.node;
+  // An older node would execute the other commands, and answer this one as unknown.
+  const tooNew = service.features.valkey9Commands
+    ? undefined
+    : queued.find(({ command }) => command.needs === 'valkey9Commands');
+  if (tooNew === undefined) return runTransaction(client, queued, watched);
+  return service.untilFeature('valkey9Commands').then(() => {
+    if (!service.features.valkey9Commands) throw missingCommandError('valkey9Commands', tooNew.command.name);
+    return runTransaction(client, queued, watched);
+  });
 }
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {

@@ -21,12 +21,6 @@ const ALL: readonly Absent[] = [
       'GEOADD GEODIST GEOHASH GEOPOS GEORADIUS GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO GEORADIUS_RO GEOSEARCH GEOSEARCHSTORE',
   },
   {
-    what: 'Bitmaps',
-    why: 'not supported yet',
-    reason: 'bitmap commands are not supported yet',
-    names: 'BITCOUNT BITFIELD BITFIELD_RO BITOP BITPOS GETBIT SETBIT',
-  },
-  {
     what: 'HyperLogLog',
     why: 'not supported yet; a set gives an exact count',
     reason: 'HyperLogLog is not supported yet; use a set for an exact count',

@@ -12,6 +12,9 @@ export type CommandGroup =
   | 'zset'
   | 'list'
   | 'stream'
+  | 'bitmap'
+  | 'hyperloglog'
+  | 'geo'
   | 'generic'
   | 'connection'
   | 'server'
@@ -68,6 +71,8 @@ export interface CommandFacts {
    * go straight to the store (direct-command.ts). Its events are those that the store derives from them.
    */
   readonly isDirect?: true;
+  /** Marks a handler whose only write replaces one key with its result, so that it can run by scatter-gather. */
+  readonly storesResult?: true;
   /**
    * Marks a consumer command, whose handler uses the delivery quota. If the whole result cannot be atomic, `upToCount`
    * returns fewer elements, and `wholeCount` takes the rest in further steps.

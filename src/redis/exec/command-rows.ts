@@ -12,6 +12,9 @@ export const CATEGORIES = [
   'list',
   'hash',
   'string',
+  'bitmap',
+  'hyperloglog',
+  'geo',
   'stream',
   'pubsub',
   'fast',
@@ -31,12 +34,26 @@ const BY_GROUP: Readonly<Partial<Record<CommandGroup, Category>>> = {
   list: 'list',
   stream: 'stream',
   string: 'string',
+  bitmap: 'bitmap',
+  hyperloglog: 'hyperloglog',
+  geo: 'geo',
   connection: 'connection',
   transactions: 'transaction',
   scripting: 'scripting',
   pubsub: 'pubsub',
 };
-const OF_KEYS: readonly CommandGroup[] = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'generic'];
+const OF_KEYS: readonly CommandGroup[] = [
+  'string',
+  'hash',
+  'set',
+  'zset',
+  'list',
+  'stream',
+  'bitmap',
+  'hyperloglog',
+  'geo',
+  'generic',
+];
 const DANGEROUS: readonly string[] = ['keys', 'flushdb', 'flushall', 'restore', 'info'];
 /** The commands whose subcommands have their own categories. */
 const CONTAINERS: readonly string[] = ['client', 'object', 'script'];
@@ -59,25 +76,33 @@ const status = (text: string): Reply => ({ type: 'status', text });
  * Returns a command's key specifications. The access flags are as broad as those that Redis gives when access depends
  * on the arguments.
  */
-export function keySpecifications({ keys, findKeys, flags, group }: Command): Reply {
+export function keySpecifications({ keys, findKeys, flags, group, arity }: Command): Reply {
   const [first, last, step] = keys;
   const access = flags.includes('readonly') ? ['RO', 'access'] : ['RW', 'access', 'update'];
-  const specification = (index: number, found: Reply): Reply =>
+  const at = (index: number): Reply => map({ type: 'index', spec: map({ index }) });
+  const specification = (start: Reply, found: Reply): Reply =>
     map({
       flags: { type: 'set', items: access.map(status) },
-      begin_search: map({ type: 'index', spec: map({ index }) }),
+      begin_search: start,
       find_keys: found,
     });
   const specifications: Reply[] = [];
   if (first > 0) {
     const spec = map({ lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 });
-    specifications.push(specification(first, map({ type: 'range', spec })));
+    specifications.push(specification(at(first), map({ type: 'range', spec })));
   }
-  if (findKeys !== undefined) {
+  if (findKeys !== undefined && group === 'geo') {
+    for (const keyword of ['STORE', 'STOREDIST']) {
+      const start = map({ type: 'keyword', spec: map({ keyword, startfrom: -arity }) });
+      specifications.push(
+        specification(start, map({ type: 'range', spec: map({ lastkey: 0, keystep: 1, limit: 0 }) })),
+      );
+    }
+  } else if (findKeys !== undefined) {
     // The number of keys is behind the text of a script, another key, or how long to wait.
     const index = group === 'scripting' || first > 0 || flags.includes('blocking') ? 2 : 1;
     specifications.push(
-      specification(index, map({ type: 'keynum', spec: map({ keynumidx: 0, firstkey: 1, keystep: 1 }) })),
+      specification(at(index), map({ type: 'keynum', spec: map({ keynumidx: 0, firstkey: 1, keystep: 1 }) })),
     );
   }
   return specifications;

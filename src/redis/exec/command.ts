@@ -51,12 +51,12 @@ export interface RepeatedElements {
   readonly start: (args: readonly Buffer[]) => number;
   /** The number of arguments per element. */
   readonly width: number;
-  /** Throws a CommandError if the first argument of an element is invalid. */
-  readonly check?: (first: Buffer) => unknown;
+  /** Throws a CommandError if the element that begins at this index is invalid. */
+  readonly check?: (args: readonly Buffer[], at: number) => unknown;
   /** The factor by which the write of one large element typically exceeds its size, before cluster version 9. The default is 1. */
   readonly copies?: number;
-  /** Whether the reply is the sum of the replies to the steps, or the last of them. */
-  readonly reply: 'sum' | 'last';
+  /** Whether the reply is the sum of the replies to the steps, or the largest or last of them. */
+  readonly reply: 'sum' | 'max' | 'last';
 }
 
 /** The elements of a command whose arguments after the key are one element each, and that replies with a count. */
@@ -71,6 +71,9 @@ const FEATURES_BY_GROUP: Readonly<Partial<Record<CommandGroup, Feature>>> = {
   zset: 'collections',
   list: 'collections',
   stream: 'collections',
+  bitmap: 'valkey9Commands',
+  hyperloglog: 'valkey9Commands',
+  geo: 'valkey9Commands',
 };
 
 export function toCommand(group: CommandGroup, row: CommandRow): Command {
@@ -242,11 +245,11 @@ export function roleOf({ flags }: Pick<Command, 'flags'>): Role | undefined {
 
 /**
  * Returns whether a command can run by requesting its keys one after another: it only reads, or writes nothing but one
- * new collection.
+ * new value.
  */
 export function usesScatterGather(command: Command | undefined): boolean {
   if (command?.handler === undefined || command.isDirect === true) return false;
-  return !command.flags.includes('write') || command.name === 'sort' || /^[sz]\w+store$/.test(command.name);
+  return !command.flags.includes('write') || command.storesResult === true;
 }
 
 /**
@@ -255,7 +258,9 @@ export function usesScatterGather(command: Command | undefined): boolean {
  */
 export function isTimeSliced(command: Command | undefined): boolean {
   return (
-    command?.handler !== undefined && command.isDirect !== true && ['list', 'zset', 'stream'].includes(command.group)
+    command?.handler !== undefined &&
+    command.isDirect !== true &&
+    ['list', 'zset', 'geo', 'stream'].includes(command.group)
   );
 }
 

@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.js';
 import { LARGE_ELEMENTS_NOT_YET } from '../../compat/version-gate.js';
 import { type Command, CommandError, type CommandGroup } from './command.js';
 
-const COLLECTION_GROUPS: readonly CommandGroup[] = ['hash', 'set', 'list', 'zset', 'stream'];
+const COLLECTION_GROUPS: readonly CommandGroup[] = ['hash', 'set', 'list', 'zset', 'geo', 'stream'];
 
 /**
  * @param allowsLarge Whether the cluster has the feature `largeElements`.

@@ -7,6 +7,7 @@ import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../cluster/users/users.js';
+import { missingCommandError } from '../../compat/version-gate.js';
 import type { Collection } from '../../store/collection.js';
 import { namesOf } from '../../store/commands/change-hash.js';
 import { nameOf } from '../../store/databases.js';
@@ -52,6 +53,8 @@ export interface ExecutorDeps {
   /** Set for a script that may also use undeclared keys. */
   readonly scope: WiderScope | undefined;
   readonly isReadOnly: boolean;
+  /** Set for a script until the cluster has `valkey9Commands`. Other commands were checked where they were received. */
+  readonly refusesNewCommands?: boolean;
   /** If set, a command that is too large aborts all of them instead of producing an error reply. */
   readonly refusesLarge: boolean;
   /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
@@ -124,6 +127,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
 
   onDeleted(key: Uint8Array): void {
     if (this.events !== undefined) (this.deleted ??= new Set()).add(textOf(key));
+  }
+
+  charge(bytes: number): void {
+    this.deps.onBytes(bytes, 0);
   }
 
   admitsLargeString(bytes: number): boolean {
@@ -229,6 +236,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     if (!hasArity(command, words.length)) {
       throw new CommandError('ERR Wrong number of args calling Redis command from script');
     }
+    if (command.needs === 'valkey9Commands' && this.deps.refusesNewCommands === true)
+      throw missingCommandError(command.needs, command.name);
     if (command.flags.includes('write')) {
       if (isReadOnly) throw new CommandError(READ_ONLY);
       onWrite(command, words);

@@ -1,6 +1,6 @@
 /** Looks up the command of a request, and checks whether its client may run it on this node now. */
 import { LIMITS } from '../../base/limits.js';
-import { missingFeatureError } from '../../compat/version-gate.js';
+import { missingCommandError } from '../../compat/version-gate.js';
 import { unsupportedReason } from '../commands/unsupported-commands.js';
 import { failureText } from '../resp/error-replies.js';
 import type { Reply } from '../resp/replies.js';
@@ -88,13 +88,13 @@ export function comesTooEarly({ authContext, node }: RedisClient, { name, needs 
  */
 export async function onceCaughtUp(
   client: RedisClient,
-  { needs }: Command,
+  { name, needs }: Command,
   run: () => Reply | Promise<Reply>,
 ): Promise<Reply> {
   const { service } = client.node;
   if (needs !== undefined) {
     await service.untilFeature(needs);
-    if (!service.features[needs]) throw missingFeatureError(needs);
+    if (!service.features[needs]) throw missingCommandError(needs, name);
     return run();
   }
   try {

@@ -16,6 +16,11 @@ export interface CommandContext extends StreamWriter {
   /** The wall-clock time in ms since 1970. It stands still during a script or transaction. */
   readonly nowMs: number;
   readonly quota: Pick<DeliveryQuota, 'grant'>;
+  /**
+   * Charges computation that takes about as long as processing this many bytes, and throws if that exceeds the budget of
+   * the transaction or script. It is absent where the handler's pauses bound the work.
+   */
+  charge?(bytes: number): void;
   /** Emits a keyspace event, which is published once the command's writes are committed. */
   readonly notify: (of: EventClass, name: string, key: Uint8Array) => void;
 }

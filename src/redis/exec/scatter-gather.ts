@@ -8,10 +8,12 @@ import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
+import { LIMITS } from '../../base/limits.js';
 import { mapPaced } from '../../base/paced.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
 import { readInPages } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
+import { partOf } from '../../store/commands/get.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
 import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
 import {
@@ -27,6 +29,7 @@ import { MemoryFields } from '../../types/fields.js';
 import { putCollection } from '../collections/put-collection.js';
 import { joined, writtenInPieces } from '../resp/large-replies.js';
 import type { Protocol, Reply } from '../resp/replies.js';
+import { CommandError } from './command.js';
 import { type Handler, isPaced, remoteContext } from './handler.js';
 import { forEachKey } from './multi-key.js';
 import { Pace } from './pacing.js';
@@ -40,13 +43,15 @@ class NotFetched extends Error {}
 /** The new content of the one key that a command replaces. */
 interface Replacement {
   readonly key: Uint8Array;
+  /** Set if the content is a string. */
+  readonly set?: RequestOfType<'set'>;
   of?: Collection;
   fields?: MemoryFields | readonly Field[];
 }
 
 /**
  * @param ask Sends requests, once it is this command's turn to run.
- * @param handler Must either write nothing, or delete a key and then fill it.
+ * @param handler Must either write nothing, set one string, or delete a key and then fill it.
  */
 export async function scatterGather(
   ask: Ask,
@@ -82,6 +87,7 @@ class GatheredKeyspace implements Keyspace {
   /** Random buckets of the one collection that a command samples, and how many of them this run has used. */
   private readonly samples: KvAnswer[] = [];
   private usedSamples = 0;
+  private largeStringBytes = 0;
   /** The fetches that the current run needs, by name. */
   private wanted = new LargeMap<() => Promise<void>>();
   private replacement: Replacement | undefined;
@@ -129,7 +135,8 @@ class GatheredKeyspace implements Keyspace {
 
   async write(): Promise<void> {
     if (this.replacement === undefined) return;
-    const { key, of, fields } = this.replacement;
+    const { key, of, fields, set } = this.replacement;
+    if (set !== undefined) return void (await this.send(set));
     const all = fields instanceof MemoryFields ? await this.pace.through(fields.all()) : (fields ?? []);
     if (of === undefined || all.length === 0) await this.send({ type: 'delete', key, condition: ALWAYS });
     else await putCollection(this.send, key, { of, fields: all, lifetime: FOREVER }, []);
@@ -139,7 +146,9 @@ class GatheredKeyspace implements Keyspace {
   private answerTo(request: KeyRequest): KvAnswer | undefined {
     if (request.type === 'delete') this.replacement = { key: request.key };
     else if (request.type === 'get' && request.hash?.type === 'some') return this.nextSample(request, request.hash);
-    else if (request.type === 'get' || request.type === 'inspect') return this.read(request);
+    else if (request.type === 'set') this.replacement = { key: request.key, set: request };
+    else if (request.type === 'get') return this.get(request);
+    else if (request.type === 'inspect') return this.inspect(request);
     else {
       const { replacement } = this;
       const change = request.type === 'change-hash' ? request.change : undefined;
@@ -150,14 +159,42 @@ class GatheredKeyspace implements Keyspace {
     return undefined;
   }
 
+  /** All ranges of a string come from one copy, so that they are consistent. */
+  private get(request: GetRequest): KvAnswer | undefined {
+    const { key, range, hash } = request;
+    const whole = this.read(hash === undefined ? { type: 'get', key, pin: true } : request);
+    if (range === undefined || whole?.type !== 'get' || whole.value === null) return whole;
+    return { ...whole, value: whole.value.subarray(...partOf(whole.value.length, range)) };
+  }
+
+  /** Once a string has been fetched, its length is that of the copy. */
+  private inspect(request: RequestOfType<'inspect'>): KvAnswer | undefined {
+    const answer = this.read(request);
+    const copy = this.answers.get(nameOf({ type: 'get', key: request.key }));
+    if (answer?.type !== 'inspect' || copy instanceof DcacheError || copy?.type !== 'get') return answer;
+    return { ...answer, found: copy.value !== null, valueBytes: copy.value?.length ?? 0 };
+  }
+
+  private async fetchAnswer(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
+    const answer = await this.send(request);
+    if (answer.type !== 'pinned' || request.type !== 'get' || request.hash !== undefined) return answer;
+    const value = await this.pace.through(joined(answer.value));
+    this.largeStringBytes += value.length;
+    const most = LIMITS.maxRedisValuesReplyBytes;
+    if (this.largeStringBytes > most)
+      throw new CommandError(`ERR the strings exceed ${most} bytes; use fewer keys at a time`);
+    return { type: 'get', value, version: answer.version };
+  }
+
   private read(request: RequestOfType<'get' | 'inspect'>): KvAnswer | undefined {
-    const query = request.type === 'get' ? request.hash : undefined;
-    const names = query?.type === 'fields' ? query.names.map(toLatin1) : [];
-    const name = JSON.stringify([request.type, query?.type, query?.of, toLatin1(request.key), ...names]);
+    const name = nameOf(request);
     const answer = this.answers.get(name);
     if (answer instanceof DcacheError) throw answer;
     if (answer === undefined) {
-      this.wanted.set(name, async () => void this.answers.set(name, await this.send(request).catch(unlessRejected)));
+      this.wanted.set(
+        name,
+        async () => void this.answers.set(name, await this.fetchAnswer(request).catch(unlessRejected)),
+      );
     }
     return answer;
   }
@@ -188,6 +225,12 @@ class GatheredKeyspace implements Keyspace {
       answer.type === 'pinned' ? await pace.through(joined(answer.value)) : answer.type === 'get' && answer.value;
     return pace.through(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key));
   }
+}
+
+function nameOf(request: RequestOfType<'get' | 'inspect'>): string {
+  const query = request.type === 'get' ? request.hash : undefined;
+  const names = query?.type === 'fields' ? query.names.map(toLatin1) : [];
+  return JSON.stringify([request.type, query?.type, query?.of, toLatin1(request.key), ...names]);
 }
 
 /** Returns an error that the handler must see, and throws any other. */

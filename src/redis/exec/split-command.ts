@@ -75,7 +75,8 @@ export async function runSplit(
       throw partly(reply === undefined ? 'the next one is too large' : text.slice(1));
     }
     const value = text.startsWith(':') ? Number(text.slice(1)) : reply;
-    total = elements.reply === 'sum' && typeof value === 'number' && typeof total === 'number' ? total + value : value;
+    if (elements.reply === 'last' || typeof value !== 'number' || typeof total !== 'number') total = value;
+    else total = elements.reply === 'sum' ? total + value : Math.max(total, value);
     from = end;
     if (++successes % STEPS_BEFORE_GROWTH === 0) size = Math.min(2 * size, STEP_ELEMENTS);
   }
@@ -94,7 +95,7 @@ function* checkAll(
     ? LIMITS.maxFieldBytes - OVERHEAD_BYTES
     : Math.floor((LIMITS.maxTransactionBytes - OVERHEAD_BYTES - 3 * arg(args, 0).length) / copies);
   for (let at = start, count = 1; at < args.length; at += width, count++) {
-    check?.(arg(args, at));
+    check?.(args, at);
     const bytes = elementBytes(args, at, width);
     if (bytes > most) {
       throw new CommandError(`ERR an element has ${bytes} bytes, at most ${most} are allowed; nothing was changed`);

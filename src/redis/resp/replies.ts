@@ -19,8 +19,8 @@ export type Reply =
   | Uint8Array
   | readonly Reply[]
   | { readonly type: 'status'; readonly text: string }
-  /** Sent as text in RESP2. */
-  | { readonly type: 'double'; readonly value: number }
+  /** Sent as text in RESP2. `text` replaces the usual notation. */
+  | { readonly type: 'double'; readonly value: number; readonly text?: string }
   /** `text` begins with an upper-case error code that clients match on. */
   | { readonly type: 'error'; readonly text: string }
   /** Sent in RESP2 as a flat array or, if nested, as an array of pairs. */
@@ -114,7 +114,7 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
     case 'status':
       return sink.text(`+${reply.text}\r\n`);
     case 'double': {
-      const text = doubleText(reply.value);
+      const text = reply.text ?? doubleText(reply.value);
       return sink.text(protocol === 3 ? `,${text}\r\n` : `$${text.length}\r\n${text}\r\n`);
     }
     case 'error':

@@ -128,7 +128,7 @@ function composedValue(reply: Exclude<Extract<Reply, object>, Uint8Array>, own: 
     case 'status':
       return LuaTable.of({ ok: reply.text });
     case 'double':
-      return own === 2 ? doubleText(reply.value) : LuaTable.of({ double: reply.value });
+      return own === 2 ? (reply.text ?? doubleText(reply.value)) : LuaTable.of({ double: reply.value });
     case 'error':
       return LuaTable.of({ err: Buffer.from(reply.text).toString('latin1') });
     case 'map': {

@@ -478,6 +478,7 @@ export class ScriptRunner implements ScriptEngine {
       },
       isReadOnly: readsOnly || flags?.includes('no-writes') === true,
       refusesLarge: false,
+      refusesNewCommands: !this.features.valkey9Commands,
       published: mayPublish === true ? messages : undefined,
       events,
       onWrite: this.claim.forScript(flags),

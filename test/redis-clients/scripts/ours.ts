@@ -37,8 +37,8 @@ export const OURS: Scripts = {
   ],
   'what Redis has and dcache has not': [
     [
-      'GETBIT bits 1',
-      "-ERR unknown command 'GETBIT', with args beginning with: 'bits' '1' ; bitmap commands are not supported yet",
+      'MIGRATE host 1',
+      "-ERR unknown command 'MIGRATE', with args beginning with: 'host' '1' ; Redis replication, RDB snapshots and AOF are not supported; use dcache cluster persist or dcache kv dump",
     ],
     [
       'SWAPDB 0 1',
@@ -97,7 +97,7 @@ export const OURS: Scripts = {
   'categories of commands': [
     [
       'ACL CAT',
-      '*16 $8 keyspace $4 read $5 write $3 set $9 sortedset $4 list $4 hash $6 string $6 stream $6 pubsub $4 fast $4 slow $9 dangerous $10 connection $11 transaction $9 scripting',
+      '*19 $8 keyspace $4 read $5 write $3 set $9 sortedset $4 list $4 hash $6 string $6 bitmap $11 hyperloglog $3 geo $6 stream $6 pubsub $4 fast $4 slow $9 dangerous $10 connection $11 transaction $9 scripting',
     ],
   ],
   'a row of COMMAND has ten fields, none of them null': [
