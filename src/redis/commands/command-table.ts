@@ -13,6 +13,7 @@ import { READ_COMMANDS } from '../collections/stream-read.js';
 import { CommandError, word, type Command } from '../exec/command.js';
 import { helpOf } from '../exec/command-rows.js';
 import { BITMAP_COMMANDS } from '../strings/bitmap-commands.js';
+import { HYPERLOGLOG_COMMANDS } from '../strings/hyperloglog-commands.js';
 import { aclCommands } from './acl-commands.js';
 import { CLUSTER_COMMANDS } from './cluster-commands.js';
 import { CONNECTION_COMMANDS } from './connection-commands.js';
@@ -33,6 +34,7 @@ const table = new Map<string, Command>();
 const groups = [
   STRING_COMMANDS,
   BITMAP_COMMANDS,
+  HYPERLOGLOG_COMMANDS,
   HASH_COMMANDS,
   SET_COMMANDS,
   SORTED_SET_COMMANDS,

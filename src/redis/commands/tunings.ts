@@ -20,6 +20,7 @@ const TUNINGS: ReadonlyMap<string, Tuning> = new Map([
   ['list-compress-depth', { atFirst: 0, least: 0 }],
   ['stream-node-max-bytes', { atFirst: 4096, least: 0 }],
   ['stream-node-max-entries', { atFirst: 100, least: 0 }],
+  ['hll-sparse-max-bytes', { atFirst: 3000, least: 0 }],
 ]);
 
 const UNITS: Readonly<Partial<Record<string, number>>> = {

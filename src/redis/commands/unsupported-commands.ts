@@ -21,12 +21,6 @@ const ALL: readonly Absent[] = [
       'GEOADD GEODIST GEOHASH GEOPOS GEORADIUS GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO GEORADIUS_RO GEOSEARCH GEOSEARCHSTORE',
   },
   {
-    what: 'HyperLogLog',
-    why: 'not supported yet; a set gives an exact count',
-    reason: 'HyperLogLog is not supported yet; use a set for an exact count',
-    names: 'PFADD PFCOUNT PFDEBUG PFMERGE PFSELFTEST',
-  },
-  {
     what: 'Expiry of hash fields',
     why: 'not supported yet; a whole key can expire',
     reason: 'hash fields cannot expire yet; set a TTL on the key',
@@ -66,7 +60,7 @@ const ALL: readonly Absent[] = [
     what: 'Debugging and administration',
     why: 'use `dcache cluster status`, `dcache cluster stop` and the [metrics](metrics.md)',
     reason: 'this administrative command is not supported; see dcache cluster --help',
-    names: 'DEBUG LOLWUT MONITOR SHUTDOWN',
+    names: 'DEBUG LOLWUT MONITOR PFSELFTEST SHUTDOWN',
   },
 ];
 

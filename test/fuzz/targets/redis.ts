@@ -15,6 +15,8 @@ import {
 } from '../../../src/redis/scripts/program.js';
 import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { concatBytes } from '../../../src/base/bytes.js';
+import { MalformedBytes } from '../../../src/base/byte-reader.js';
+import { HyperLogLog, isHyperLogLog } from '../../../src/types/hyperloglog.js';
 import { EmptyCache } from '../../redis/scripts/empty-cache.js';
 import { SOME_SCRIPTS } from '../../redis/scripts/some-scripts.js';
 import { request } from '../../support/redis-socket.js';
@@ -85,6 +87,26 @@ export const REDIS_TARGETS: readonly Target[] = [
     words: ['*', '$', '\r\n', '*1\r\n', '$0\r\n\r\n', '"', '-1', '99999999'],
     read: readRequests,
     isRefusal: (error) => error instanceof ProtocolError,
+  },
+  {
+    name: 'redis hyperloglogs',
+    group: 'redis',
+    specimens: fc.tuple(fc.array(someBytes), fc.boolean()).map(([elements, isDense]) => {
+      const sketch = new HyperLogLog();
+      for (const element of elements) sketch.add(element);
+      if (isDense) sketch.makeDense();
+      return sketch.bytes.slice();
+    }),
+    read(input) {
+      if (!isHyperLogLog(input)) throw new MalformedBytes('the header is invalid');
+      const [sketch, dense] = [new HyperLogLog(input), new HyperLogLog(input)];
+      const hasChanged = sketch.add(input);
+      dense.makeDense();
+      assert.equal(dense.add(input), hasChanged);
+      assert.deepEqual(new HyperLogLog(sketch.bytes).mergeInto(), dense.mergeInto());
+      assert(sketch.count() >= 0n, 'a count is not negative');
+    },
+    isRefusal: (error) => error instanceof MalformedBytes,
   },
   formatTarget({
     name: 'redis words',
