@@ -12,6 +12,7 @@ import { XINFO_COMMAND } from '../collections/stream-info.js';
 import { READ_COMMANDS } from '../collections/stream-read.js';
 import { CommandError, word, type Command } from '../exec/command.js';
 import { helpOf } from '../exec/command-rows.js';
+import { GEO_COMMANDS } from '../geo/geo-commands.js';
 import { BITMAP_COMMANDS } from '../strings/bitmap-commands.js';
 import { HYPERLOGLOG_COMMANDS } from '../strings/hyperloglog-commands.js';
 import { aclCommands } from './acl-commands.js';
@@ -40,6 +41,7 @@ const groups = [
   SORTED_SET_COMMANDS,
   SORTED_SET_RANGE_COMMANDS,
   SORTED_SET_COMBINING_COMMANDS,
+  GEO_COMMANDS,
   LIST_COMMANDS,
   BLOCKING_COMMANDS,
   SORT_COMMANDS,

@@ -14,13 +14,6 @@ interface Absent {
 
 const ALL: readonly Absent[] = [
   {
-    what: 'Geospatial',
-    why: 'not supported yet',
-    reason: 'geospatial commands are not supported yet',
-    names:
-      'GEOADD GEODIST GEOHASH GEOPOS GEORADIUS GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO GEORADIUS_RO GEOSEARCH GEOSEARCHSTORE',
-  },
-  {
     what: 'Expiry of hash fields',
     why: 'not supported yet; a whole key can expire',
     reason: 'hash fields cannot expire yet; set a TTL on the key',
