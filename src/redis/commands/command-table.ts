@@ -15,6 +15,7 @@ import { helpOf } from '../exec/command-rows.js';
 import { GEO_COMMANDS } from '../geo/geo-commands.js';
 import { BITMAP_COMMANDS } from '../strings/bitmap-commands.js';
 import { HYPERLOGLOG_COMMANDS } from '../strings/hyperloglog-commands.js';
+import { LCS_COMMAND } from '../strings/lcs-command.js';
 import { aclCommands } from './acl-commands.js';
 import { CLUSTER_COMMANDS } from './cluster-commands.js';
 import { CONNECTION_COMMANDS } from './connection-commands.js';
@@ -34,6 +35,7 @@ import { TRANSACTION_COMMANDS } from './transaction-commands.js';
 const table = new Map<string, Command>();
 const groups = [
   STRING_COMMANDS,
+  [LCS_COMMAND],
   BITMAP_COMMANDS,
   HYPERLOGLOG_COMMANDS,
   HASH_COMMANDS,

@@ -20,12 +20,6 @@ const ALL: readonly Absent[] = [
     names: 'HEXPIRE HEXPIREAT HEXPIRETIME HPERSIST HPEXPIRE HPEXPIREAT HPEXPIRETIME HPTTL HTTL',
   },
   {
-    what: 'Longest common subsequence',
-    why: 'its run time is the product of the two lengths',
-    reason: 'LCS is not supported',
-    names: 'LCS',
-  },
-  {
     what: 'Functions',
     why: 'use Lua scripts, which need no persistent function library',
     reason: 'functions are not supported; use EVAL',

@@ -35,6 +35,7 @@ export const ROWS: Readonly<Record<KeyType | 'any', readonly string[]>> = {
     BITFIELD K SET u8 4 200 INCRBY i4 0 9 | BITFIELD K OVERFLOW FAIL INCRBY u2 90 7
     PFADD K a b | PFADD K | PFADD K a; PFADD K a | PFADD K a; EXPIRE K 9000; PFADD K b | PFCOUNT K | PFADD O a; PFCOUNT K O
     PFADD O a; PFMERGE K O | PFMERGE O K | PFADD K a; PFDEBUG ENCODING K
+    SET O extra5; LCS K O | SET O extra5; LCS K O IDX WITHMATCHLEN
     APPEND K x | APPEND K <empty> | SETRANGE K 3 x | SETRANGE K 0 <empty>`),
   hash: rows(`
     HSET K a 1 | HSET K a 2 z 3 | HMSET K z 1 | HSETNX K a 2 | HDEL K a | HDEL K z | HDEL K a b c
