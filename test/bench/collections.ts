@@ -3,6 +3,8 @@
  * It covers only their execution, in the script engine and store of one node, without network or log. If Redis is
  * installed, it reports its own time for the same commands. Members are 8 bytes long.
  *
+ *   TYPE...      only these of set, hash, list, zset, bitmap and hyperloglog
+ *   --quick      a tenth of the commands
  *   --memory     instead: what five nodes of ecc mode, RS(3,2), hold for sets and sorted sets
  */
 import { cpus } from 'node:os';
@@ -22,7 +24,7 @@ const SIZES = [1_000, 1_000_000];
 const ROUNDS = 7;
 /** What a stretch adds, the next one takes away: sizes stay within a tenth. */
 const STRETCH = 100;
-const STRETCHES = 30;
+const STRETCHES = process.argv.includes('--quick') ? 3 : 30;
 const A_REQUEST = 2_000;
 
 const prng = new Prng(1);
@@ -65,7 +67,20 @@ const KINDS = {
       'zpopmin k',
     ],
   },
+  // An element is 128 bits, so the larger bitmap has 16 MB.
+  bitmap: {
+    adds: 'bitfield',
+    element: (number) => (number % 16 === 15 ? ['set', 'u8', `${128 * number}`, '1'] : []),
+    commands: (old, added) => [`setbit k ${128 * old + prng.below(128)} 1`, `getbit k ${128 * old + (added % 128)}`],
+  },
+  hyperloglog: {
+    adds: 'pfadd',
+    element: (number) => [nameOf(number)],
+    commands: (_, added) => [`pfadd k ${nameOf(added)}`, 'pfcount k'],
+  },
 } as const satisfies Readonly<Record<string, Kind>>;
+
+const CHOSEN = process.argv.filter((word) => word in KINDS);
 
 function* filling({ adds, element }: Kind, key: string, size: number): Generator<[string, ...string[]]> {
   for (let from = 0; from < size; from += A_REQUEST) {
@@ -152,6 +167,7 @@ async function costs(): Promise<void> {
   const table: Record<string, Record<string, string>> = {};
   try {
     for (const [type, kind] of Object.entries(KINDS)) {
+      if (CHOSEN.length > 0 && !CHOSEN.includes(type)) continue;
       const subjects = SIZES.map((size) => new Subject(kind, size));
       const rounds = Array.from({ length: ROUNDS }, () => subjects.map((subject) => subject.round()));
       const told: string[] = [];

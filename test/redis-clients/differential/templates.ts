@@ -17,6 +17,27 @@ export const TEMPLATES = {
     SETRANGE <string> <count> <value>
     MGET <string> <string> <string>
     MSET|MSETNX <string> <value> <string> <value>`),
+  bitmap: lines(`
+    SETBIT <string> <bit> 0|1
+    GETBIT <string> <bit>
+    BITCOUNT <string> [<index>,<index>,BYTE|BIT]
+    BITPOS <string> 0|1 [<index>,<index>,BYTE|BIT]
+    BITOP AND|OR|XOR|NOT <string> <string> [<string>]
+    BITFIELD <string> [OVERFLOW,WRAP|SAT|FAIL] SET|INCRBY i1|u2|i3|u13|u31 <bit> <index> [GET,u8|i64,<bit>]
+    BITFIELD_RO <string> GET i7|u31 <bit>`),
+  hyperloglog: lines(`
+    PFADD <sketch> <member>+
+    PFCOUNT <sketch> <sketch>+
+    PFMERGE <sketch>+
+    GET|DEL <sketch>
+    LCS <string> <string> [LEN|IDX]`),
+  geo: lines(`
+    GEOADD <places> [NX|XX] [CH] <degrees> <degrees> <member> <degrees> <degrees> <member>
+    GEOPOS|GEOHASH <places> <member>+
+    GEODIST <places> <member> <member> km|mi
+    GEORADIUS <places> <degrees> <degrees> 300|900 km|mi [WITHDIST] [WITHCOORD] [COUNT,<count>]
+    GEOSEARCH <places> FROMMEMBER <member> BYBOX 500|1500 500|1500 km ASC|DESC [WITHHASH]
+    GEOSEARCHSTORE <places> <places> FROMLONLAT <degrees> <degrees> BYRADIUS 1000 km`),
   key: lines(`
     TYPE|PEXPIRETIME|PERSIST <key>
     DEL|UNLINK|EXISTS <key> [<key>]

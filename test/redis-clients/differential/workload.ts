@@ -8,6 +8,8 @@ import { type Family, TEMPLATES } from './templates.js';
 export type Words = readonly string[];
 
 const TYPES = ['string', 'hash', 'set', 'list', 'zset', 'stream'] as const;
+/** The families that work on strings and sorted sets. */
+const DERIVED = ['bitmap', 'hyperloglog', 'geo'] as const;
 const KEYS_PER_TYPE = 3;
 const VALUES = ['0', '7', '-3', '', 'text', '\xff\r\n\0'];
 /** Expiry times are absolute and far away, so that both servers report the same ones. */
@@ -36,7 +38,13 @@ export class Workload {
     this.random = new Prng(seed);
     const database = this.pick([0, 0, 1, 9]);
     this.tag = database === 9 || seed % 12 < 7 ? '' : `{${seed}}`;
-    this.families = ['key', 'string', TYPES[seed % TYPES.length] ?? 'string', this.pick(TYPES)];
+    this.families = [
+      'key',
+      'string',
+      TYPES[seed % TYPES.length] ?? 'string',
+      this.pick(TYPES),
+      DERIVED[seed % DERIVED.length] ?? 'bitmap',
+    ];
     this.padding = '.'.repeat(this.pick([0, 0, 700]));
     this.members = this.pick([5, 60]);
     this.setup = [['HELLO', this.pick(['2', '3'])], ['SELECT', String(database)], ['FLUSHALL']];
@@ -129,6 +137,10 @@ export class Workload {
         return String(random.between(1, 8));
       case 'index':
         return String(random.between(0, 16) - 8);
+      case 'bit':
+        return String(random.below(this.pick([40, 40, 20_000])));
+      case 'degrees':
+        return String(random.below(160_000) / 10_000 - 8);
       case 'time':
         return String(YEAR_2100_MS + random.below(1_000_000));
       case 'newId':
@@ -146,7 +158,8 @@ export class Workload {
 
   /** Usually a key that is meant for `type`, and sometimes one of any type. */
   private key(type: string): string {
-    const isAny = type === 'key' || this.random.chance(1, 25);
+    // Redis leaves the position of an arbitrary score undefined.
+    const isAny = type === 'key' || (type !== 'places' && this.random.chance(1, 25));
     const key = `${this.tag}${isAny ? this.pick(TYPES) : type}${this.random.below(KEYS_PER_TYPE)}`;
     this.namedKeys.push(key);
     return key;

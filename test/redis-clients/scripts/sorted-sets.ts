@@ -195,4 +195,16 @@ export const SORTED_SETS: Scripts = {
     ['SET z 1', '+OK'],
     ['GET z', '$1 1'],
   ],
+  'members with positions': [
+    ['GEOADD {g}a 10 50 near 20 50 far', ':2'],
+    ['GEOPOS {g}a none', '*1 *-1'],
+    ['GEOHASH {g}a none', '*1 $-1'],
+    ['GEODIST {g}a far far', '$6 0.0000'],
+    ['GEOSEARCH {g}a FROMLONLAT 10 50 BYBOX 9 9 km', '*1 $4 near'],
+    ['GEOSEARCHSTORE {g}b {g}a FROMMEMBER far BYRADIUS 900 km', ':2'],
+    ['GEORADIUS {g}a 10 50 9 km', '*1 $4 near'],
+    ['GEORADIUS_RO {g}a 0 0 9 km', '*0'],
+    ['GEORADIUSBYMEMBER {g}a far 9 km STORE {g}b', ':1'],
+    ['GEORADIUSBYMEMBER_RO {g}a far 900 km DESC', '*2 $4 near $3 far'],
+  ],
 };

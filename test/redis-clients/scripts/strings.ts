@@ -110,4 +110,23 @@ export const STRINGS: Scripts = {
     ['SETRANGE s 536870912 x', '-ERR string exceeds maximum allowed size (proto-max-bulk-len)'],
     ['SETRANGE s 1', "-ERR wrong number of arguments for 'setrange' command"],
   ],
+  'bits of a string': [
+    ['SETBIT {b}a 1 1', ':0'],
+    ['GETBIT {b}a 1', ':1'],
+    ['BITPOS {b}a 1', ':1'],
+    ['BITOP NOT {b}b {b}a', ':1'],
+    ['BITCOUNT {b}b', ':7'],
+    ['BITFIELD {b}a INCRBY u8 0 1', '*1 :65'],
+    ['BITFIELD_RO {b}b GET i8 0', '*1 :-65'],
+  ],
+  'counting distinct elements': [
+    ['PFADD {h}a x y x', ':1'],
+    ['PFMERGE {h}b {h}a', '+OK'],
+    ['PFCOUNT {h}b', ':2'],
+    ['PFDEBUG ENCODING {h}b', '+sparse'],
+  ],
+  'a common subsequence': [
+    ['MSET {l}a harbour {l}b labor', '+OK'],
+    ['LCS {l}a {l}b', '$4 abor'],
+  ],
 };
