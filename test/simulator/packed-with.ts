@@ -1,4 +1,4 @@
-/** Returns the dictionaries that a store's values are compressed with, for the values whose bytes are held locally. */
+/** Counts a store's compressed values by dictionary, for the values whose bytes are held locally. */
 import { dictionaryOf } from '../../src/compression/value-packer.js';
 import { IndexCursor } from '../../src/store/index/hash-index.js';
 import { offsetOf, segmentOf } from '../../src/store/segments/layout.js';
@@ -7,8 +7,8 @@ import { RECORD_PACKED, RecordView } from '../../src/store/segments/record.js';
 
 const LOWEST_TAG = -(2 ** 31);
 
-export function packedWith({ index, table, checksBytes }: PartitionStore): ReadonlySet<number> {
-  const numbers = new Set<number>();
+export function packedWith({ index, table, checksBytes }: PartitionStore): ReadonlyMap<number, number> {
+  const counts = new Map<number, number>();
   const view = new RecordView();
   const cursor = new IndexCursor();
   for (let more = index.seek(cursor, LOWEST_TAG); more; more = index.advance(cursor)) {
@@ -19,7 +19,8 @@ export function packedWith({ index, table, checksBytes }: PartitionStore): Reado
     if (view.kind !== RECORD_PACKED) continue;
     // A flipped bit could make another number of it.
     if (checksBytes && segment.state === 'sealed' && !segment.isAsNoted(offset, view.sizeBytes)) continue;
-    numbers.add(dictionaryOf(view.bytes, view.keyEnd));
+    const number = dictionaryOf(view.bytes, view.keyEnd);
+    counts.set(number, (counts.get(number) ?? 0) + 1);
   }
-  return numbers;
+  return counts;
 }

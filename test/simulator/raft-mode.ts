@@ -70,7 +70,7 @@ function newStore(kind: StoreKind, packer: ValuePacker, news: KeyEventBuffer): K
 }
 
 /** Put together as in src/node/raft-plane.ts. */
-class RaftSimPlane implements SimPlane {
+export class RaftSimPlane implements SimPlane {
   readonly map = undefined;
   readonly stateMachine: StateMachine;
   private readonly router: Router;

@@ -9,6 +9,7 @@ import type { Prng } from '../../src/base/prng.js';
 import { requestFor } from '../../src/redis/exec/program-retries.js';
 import { decodeReplies, encodeCommands, encodeProgram } from '../../src/redis/scripts/program.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
+import type { ScriptedTransaction } from '../../src/store/scripts.js';
 import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
 import { decodeReply } from '../support/redis-replies.js';
 import { pause } from './administrator.js';
@@ -118,7 +119,7 @@ export function commandsRequest(
   keys: readonly Uint8Array[],
   lines: readonly string[][],
   readsOnly: boolean,
-): KvRequest {
+): ScriptedTransaction {
   const commands = lines.map((words) => words.map(fromLatin1));
   return requestFor(keys, { program: encodeCommands({ watched: [], commands, protocol: 2 }), readsOnly });
 }

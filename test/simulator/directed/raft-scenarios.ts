@@ -3,11 +3,15 @@ import { assert } from '../../../src/base/assert.js';
 import { fromLatin1 } from '../../../src/base/bytes.js';
 import { asDcacheError, DcacheError } from '../../../src/base/errors.js';
 import { bondTo } from '../../../src/grpc/cluster-bond.js';
-import { asScript } from '../as-script.js';
+import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
+import { asLongProgram } from '../../../src/store/scripts.js';
 import type { SimNode } from '../node.js';
+import { packedWith } from '../packed-with.js';
+import { RaftSimPlane } from '../raft-mode.js';
 import { RequestSender } from '../requests.js';
+import { commandsRequest, repliesIn } from '../transaction-clients.js';
 import { CALM_RAFT } from './calm-parameters.js';
-import { A, type Director, lifeOf, type Scenario, setOf } from './director.js';
+import { A, B, type Director, lifeOf, type Scenario, setOf } from './director.js';
 
 function restartEmpty(node: SimNode): void {
   node.crash();
@@ -27,12 +31,31 @@ async function sendForeignWrite(sim: Director, { clientAddress }: SimNode): Prom
     sim.world.prng,
     bondTo(() => 'another cluster'),
   );
-  await sender.execute(clientAddress, setOf(A, '1'), 5_000, false).catch(asDcacheError);
+  // A starting node queues requests only for a moment, between finding its peers and learning its cluster.
+  for (let i = 0; i < 50; i++) {
+    void sender.execute(clientAddress, setOf(A, '1'), 1_000, false).catch(asDcacheError);
+    await sim.pass(0.2);
+  }
+  await sim.pass(1_000);
   sim.expect('a write for another cluster has no effect', await sim.exec(`get ${A}`), [null]);
 }
 
 export const RAFT_SCENARIOS: Record<string, Scenario> = {
-  'a single node commits a write': [{ ...CALM_RAFT, nodes: 1 }, (sim) => sim.write(A)],
+  'each of two nodes with unequal speeds leads without the third': [
+    { ...CALM_RAFT, faults: { ...CALM_RAFT.faults, driftPercent: 30 } },
+    async (sim) => {
+      sim.follower.crash();
+      for (let round = 0; round < 2; round++) {
+        // Each append tells the follower what is committed.
+        for (let i = 0; i < 40; i++) {
+          void sim.ask(sim.leader, setOf(A, '1'));
+          await sim.pass(3);
+        }
+        await handOver(sim);
+      }
+    },
+  ],
+
   'three nodes commit a write': [CALM_RAFT, (sim) => sim.write(A)],
 
   'a leader returns with a conflicting tail after two elections': [
@@ -44,7 +67,7 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
       for (let i = 0; i < 12; i++) {
         replies.push(
           lifeOf(leader)
-            .execute(setOf(`lost${i}`, 'x'.repeat(1_000)), 5_000, false)
+            .execute(setOf(`lost${i}`, '1'), 5_000, false)
             .catch(asDcacheError),
         );
         await sim.pass(10);
@@ -125,9 +148,18 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   'dictionaries change while writes are in flight': [
     { ...CALM_RAFT, compresses: true, network: { ...CALM_RAFT.network, minDelayMs: 30, maxDelayMs: 30 } },
     async (sim) => {
+      const { plane } = lifeOf(sim.leader);
+      const store = plane instanceof RaftSimPlane && plane.stateMachine.store;
+      assert(store instanceof SegmentKvStore, 'the leader has a segment store');
       for (let i = 0; i < 300; i++) {
+        const [open, before] = [store['packing']['open'], packedWith(store.segmentStore.partition)];
         void sim.ask(sim.leader, setOf(`user${i}`, `{"id":${i},"name":"somebody","roles":["reader"]}`.repeat(3)));
         await sim.pass(5);
+        for (const [number, count] of packedWith(store.segmentStore.partition))
+          sim.expect(
+            'I22: a closed dictionary gets no new values',
+            number >= open || count <= (before.get(number) ?? 0),
+          );
       }
     },
   ],
@@ -140,16 +172,24 @@ export const RAFT_SCENARIOS: Record<string, Scenario> = {
   'a write commits after a time-sliced script has read its key': [
     CALM_RAFT,
     async (sim) => {
-      const append = { type: 'append', key: fromLatin1(A), value: fromLatin1('x') } as const;
-      const script = asScript(append, false, true);
-      assert(script !== undefined, 'a script can append');
-      const rounds = 20;
-      for (let i = 0; i < rounds; i++) {
-        const scripted = sim.pass(1).then(() => sim.ask(sim.leader, script.request));
+      // The log entry of a time-sliced program does not name the versions of the keys that it deletes, except the first.
+      const request = commandsRequest(
+        [A, B].map(fromLatin1),
+        [
+          ['get', A],
+          ['getdel', B],
+        ],
+        false,
+      );
+      const script = { ...request.script, program: asLongProgram(request.script.program) };
+      for (let i = 0; i < 20; i++) {
+        await sim.ask(sim.leader, setOf(B, 'old'));
+        const scripted = sim.pass(1).then(() => lifeOf(sim.leader).execute({ ...request, script }, 1_000, false));
         await sim.pass(i / 8);
-        await Promise.all([scripted, sim.ask(sim.leader, append)]);
+        await sim.ask(sim.leader, setOf(B, 'new'));
+        const taken = repliesIn(await scripted)?.[1];
+        sim.expect('I27: a time-sliced script is atomic', await sim.exec(`get ${B}`), [taken === 'old' ? 'new' : null]);
       }
-      sim.expect('I27: a time-sliced script is atomic', await sim.exec(`strlen ${A}`), [2 * rounds]);
     },
   ],
 };

@@ -29,7 +29,7 @@ const lateWrites = (early) => ({
 export const MUTATIONS = [
   {
     name: 'own-vote-and-ack-before-flush',
-    scenario: 'a single node commits a write',
+    scenario: 'each of two nodes with unequal speeds leads without the third',
     breaks: "a node's own vote and acknowledgement count only when they are durable",
     ...lateWrites(`for (const response of write.responses)
       if (response.type !== 'storage-append-response' && response.to === this.raftId) this.raw.stored(response);`),

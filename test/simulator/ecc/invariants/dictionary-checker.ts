@@ -35,7 +35,7 @@ export class DictionaryChecker {
       if (!isMember || life.group(group)?.epoch !== now.epoch) continue;
       const isWhole = replica.primary(position)?.serving === true || state.appliedIndex === state.log.lastIndex;
       if (!isWhole) continue;
-      for (const number of packedWith(state.store)) {
+      for (const number of packedWith(state.store).keys()) {
         if (number >= next || list.some((dictionary) => dictionary.number === number)) continue;
         this.cluster.fail(
           'I21: a dictionary goes when nothing needs it',
