@@ -89,16 +89,24 @@ async function startTargets(flags: Flags, signal: AbortSignal): Promise<Target[]
   const tls = await authority?.files('n1');
 
   const addSystem = (system: System, connect = (port: number): Redis | Cluster => new Redis(port)): void => {
-    const { name, doors, pids, replicas } = system;
+    const { name, endpoints, pids, replicas } = system;
     cleanups.push(() => system.stop());
     if (clients) {
-      const client = connect(doors[0]?.port ?? 0);
+      const client = connect(endpoints[0]?.port ?? 0);
       cleanups.push(() => client.disconnect());
       targets.push({ name: `${name}, ioredis`, run: runOf(sendByIoredis(client, replicas), pids, keys, valueBytes) });
       return;
     }
     const run: Target['run'] = ({ operation, lanes, depth }, random) => {
-      const lap = { doors, pids, shape: { operation, valueBytes, replicas }, connections: lanes, depth, keys, random };
+      const lap = {
+        endpoints,
+        pids,
+        shape: { operation, valueBytes, replicas },
+        connections: lanes,
+        depth,
+        keys,
+        random,
+      };
       return generator.run(lap, signal).catch((cause: unknown) => {
         throw new Error(`${name}: ${reasonOf(cause)}${system.lastWords()}`, { cause });
       });

@@ -57,8 +57,11 @@ const BULK = 1_000;
 /** Jobs worked a second, round by round. */
 const rates = new Map<System, number[]>();
 
-const at = ({ doors }: System, door = 0): Options => ({
-  connection: { port: doors[door % doors.length]?.port ?? 0, db: mode === 'ecc' ? Number(flags.database) : 0 },
+const at = ({ endpoints }: System, endpoint = 0): Options => ({
+  connection: {
+    port: endpoints[endpoint % endpoints.length]?.port ?? 0,
+    db: mode === 'ecc' ? Number(flags.database) : 0,
+  },
 });
 
 async function measure(system: System, what: string, work: () => Promise<unknown>): Promise<void> {

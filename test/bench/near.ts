@@ -170,7 +170,7 @@ async function main(): Promise<void> {
   };
   const startRedis = async (): Promise<() => Promise<number>> => {
     const system = await startSystem('redis', 'ecc', new AbortController().signal);
-    const address = `redis://127.0.0.1:${system.doors[0]?.port}`;
+    const address = `redis://127.0.0.1:${system.endpoints[0]?.port}`;
     const client = new Redis(address);
     cleanups.push(
       () => system.stop(),

@@ -33,7 +33,7 @@ const SETTINGS = [
   ['always', 'always'],
 ] as const;
 
-interface Contender extends Pick<System, 'name' | 'doors' | 'pids' | 'stop'> {
+interface Contender extends Pick<System, 'name' | 'endpoints' | 'pids' | 'stop'> {
   readonly laps: LapResult[];
   /** With the first setting. */
   readonly first: Contender | undefined;
@@ -46,14 +46,20 @@ async function startAll(signal: AbortSignal, started: Contender[]): Promise<void
   }
   for (const [, fsync] of redisVersion() === undefined ? [] : SETTINGS) {
     const servers = await startRedisServers(0, signal, undefined, ['--appendonly', 'yes', '--appendfsync', fsync]);
-    const doors = servers.ports.map((port) => ({ host: '127.0.0.1', port }));
-    started.push({ ...servers, doors, name: `Redis, appendfsync ${fsync}`, laps: [], first: started[SETTINGS.length] });
+    const endpoints = servers.ports.map((port) => ({ host: '127.0.0.1', port }));
+    started.push({
+      ...servers,
+      endpoints,
+      name: `Redis, appendfsync ${fsync}`,
+      laps: [],
+      first: started[SETTINGS.length],
+    });
   }
 }
 
-function lapOf({ doors, pids }: Contender, seed: number, ms: number): Promise<LapResult> {
+function lapOf({ endpoints, pids }: Contender, seed: number, ms: number): Promise<LapResult> {
   const shape = { operation: 'set', valueBytes: Number(flags['value-bytes']), replicas: 0 } as const;
-  return runLap({ doors, pids, shape, connections: 50, depth: 1, keys: 100_000, random: { seed, ms } });
+  return runLap({ endpoints, pids, shape, connections: 50, depth: 1, keys: 100_000, random: { seed, ms } });
 }
 
 function rowOf({ name, laps, first }: Contender): string[] {

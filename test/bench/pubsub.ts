@@ -78,7 +78,7 @@ class Audience {
   }
 
   private async connect(number: number): Promise<RedisSocket> {
-    const { host, port } = this.system.doors[number % this.system.doors.length] ?? {};
+    const { host, port } = this.system.endpoints[number % this.system.endpoints.length] ?? {};
     const socket = await RedisSocket.open(`${host}:${port}`);
     this.sockets.push(socket);
     return socket;

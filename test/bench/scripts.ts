@@ -79,9 +79,9 @@ async function runLap(
 
 async function measure(mode: Mode): Promise<void> {
   const system = await startDcache(mode);
-  const { doors, pids } = system;
+  const { endpoints, pids } = system;
   try {
-    const addresses = doors.map(({ port }) => `127.0.0.1:${port}`);
+    const addresses = endpoints.map(({ port }) => `127.0.0.1:${port}`);
     const lanes = Array.from({ length: Number(connections) }, (_, i) =>
       RedisSocket.open(addresses[i % addresses.length] ?? ''),
     );

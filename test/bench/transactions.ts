@@ -20,7 +20,7 @@ const COMMANDS: Readonly<Record<string, (client: Redis, keys: string[]) => Promi
 };
 
 const system = await startDcache('ecc');
-const ports = [`127.0.0.1:${system.doors[0]?.port}`, system.cluster.planOf('n1').redisCluster].map((address) =>
+const ports = [`127.0.0.1:${system.endpoints[0]?.port}`, system.cluster.planOf('n1').redisCluster].map((address) =>
   Array.from({ length: CONNECTIONS }, () => new Redis(`redis://${address}`)),
 );
 try {

@@ -19,15 +19,15 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-interface Door {
+interface OpenNode {
   readonly address: string;
   stop(): Promise<void>;
 }
 
-async function openNodes(count: number, access?: Access): Promise<readonly Door[]> {
+async function openNodes(count: number, access?: Access): Promise<readonly OpenNode[]> {
   const nodes = (await freePorts(count)).map((port) => `127.0.0.1:${port}`);
   const topology = { ...raftTopology(nodes), clusterId: 'c'.repeat(32) };
-  const open = async (address: string): Promise<Door> => {
+  const open = async (address: string): Promise<OpenNode> => {
     const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')), topology, access);
     const pubSub = newPubSub(new TopologyUpdates(() => topology), address);
     const server = new ClientServer(

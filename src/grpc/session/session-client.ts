@@ -52,7 +52,7 @@ const METHODS = serviceDefinition(KvDefinition);
 const CONNECT_TIMEOUT_MS = 1_000;
 
 /** The errors with which a node refuses a session: the password is wrong, or cannot be checked right now. */
-const AT_THE_DOOR: ReadonlySet<ErrorCode> = new Set(['NOT_AUTHENTICATED', 'OVERLOADED', 'NO_LEADER']);
+const HANDSHAKE_REFUSALS: ReadonlySet<ErrorCode> = new Set(['NOT_AUTHENTICATED', 'OVERLOADED', 'NO_LEADER']);
 
 type Stream = ClientDuplexStream<SessionRequest, SessionResponse>;
 
@@ -387,7 +387,7 @@ export class SessionClient {
       const failure = fromGrpcError(error, this.address);
       const { code, message } = failure;
       if (code === 'WRONG_CLUSTER') return this.onStranger(stream);
-      if (!heard && AT_THE_DOOR.has(code)) return this.onTurnedAway(stream, failure);
+      if (!heard && HANDSHAKE_REFUSALS.has(code)) return this.onTurnedAway(stream, failure);
       if (!heard && wasStreamRefused(error)) this.letGo(stream, () => new DcacheError('UNREACHABLE', message));
       else this.onBroken(stream, message);
     });

@@ -8,7 +8,7 @@ import { BULK, ERROR, INTEGER, NIL, ReplyScanner, SIMPLE } from './reply-scanner
 import { RequestBatch, type RequestShape } from './request-batch.js';
 
 /** Where a system listens for the Redis protocol. */
-export interface Door {
+export interface Endpoint {
   readonly host: string;
   readonly port: number;
   /** Authority of its certificate, where it speaks TLS. */
@@ -35,7 +35,7 @@ export interface Tally {
 }
 
 export interface LaneOptions {
-  readonly door: Door;
+  readonly endpoint: Endpoint;
   readonly shape: RequestShape;
   /** Requests in a batch. */
   readonly depth: number;
@@ -64,17 +64,17 @@ export class Lane {
   private onOver: () => void = () => undefined;
 
   constructor(options: LaneOptions) {
-    const { door, shape, depth, buffer } = options;
+    const { endpoint, shape, depth, buffer } = options;
     this.options = options;
     this.batch = new RequestBatch(shape, depth);
     this.repliesEach = shape.operation === 'set' && shape.replicas > 0 ? 2 : 1;
     const onread = { buffer, callback: (length: number): boolean => this.onBytes(length) };
-    const place = { ...door, noDelay: true, onread };
-    const socket = door.ca === undefined ? connect(place) : connectTls(place);
+    const place = { ...endpoint, noDelay: true, onread };
+    const socket = endpoint.ca === undefined ? connect(place) : connectTls(place);
     this.socket = socket;
     this.broken = new Promise((_, reject) => {
       socket.once('error', reject);
-      socket.once('close', () => reject(new Error(`${door.host}:${door.port} has closed the connection`)));
+      socket.once('close', () => reject(new Error(`${endpoint.host}:${endpoint.port} has closed the connection`)));
     });
     this.broken.catch(() => undefined); // whoever waits for the lane is told
     this.connected = Promise.race([this.broken, new Promise<void>((resolve) => socket.once('connect', resolve))]);

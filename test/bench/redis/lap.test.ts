@@ -31,8 +31,8 @@ async function systemThatSays(answer: string, shape: RequestShape): Promise<{ po
 
 /** Each of six keys once, three at a time. */
 function lapOn(ports: readonly number[], shape: RequestShape, connections = 1): Promise<LapResult> {
-  const doors = ports.map((port) => ({ host: '127.0.0.1', port }));
-  const lap: Lap = { doors, pids: [], shape, connections, depth: DEPTH, keys: 6, random: undefined };
+  const endpoints = ports.map((port) => ({ host: '127.0.0.1', port }));
+  const lap: Lap = { endpoints, pids: [], shape, connections, depth: DEPTH, keys: 6, random: undefined };
   return runLap(lap);
 }
 
@@ -77,7 +77,7 @@ describe('a lap', () => {
     await expect(outcomeOf('+OK\r\n'.repeat(4), SETS)).rejects.toThrow('nobody has asked for');
   });
 
-  it('spreads its connections over the doors of a system', async () => {
+  it('spreads its connections over the endpoints of a system', async () => {
     const systems = await Promise.all([1, 2, 3].map(() => systemThatSays('+OK\r\n+OK\r\n+OK\r\n', SETS)));
     await lapOn(
       systems.map(({ port }) => port),

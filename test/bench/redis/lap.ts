@@ -2,11 +2,11 @@
 import { Prng } from '../../../src/base/prng.js';
 import { Latencies } from '../../../src/bench/measure/latencies.js';
 import { cpuSecondsOf } from '../../../src/bench/measure/proc.js';
-import { Lane, type Door, type KeySource, type Tally } from './lane.js';
+import { Lane, type Endpoint, type KeySource, type Tally } from './lane.js';
 import type { RequestShape } from './request-batch.js';
 
 export interface Lap {
-  readonly doors: readonly Door[];
+  readonly endpoints: readonly Endpoint[];
   /** The system's processes. */
   readonly pids: readonly number[];
   readonly shape: RequestShape;
@@ -32,7 +32,7 @@ const SILENCE_MS = 15_000;
 const READ_BYTES = 256 * 1024;
 
 /** Rejects when a connection fails or is closed, when replies are not the protocol, and when none comes for 15 s. */
-export async function runLap({ doors, pids, shape, connections, depth, keys, random }: Lap): Promise<LapResult> {
+export async function runLap({ endpoints, pids, shape, connections, depth, keys, random }: Lap): Promise<LapResult> {
   const tally: Tally = { answered: 0, failed: 0, failure: '', latencies: new Latencies() };
   const sourceOf = (own: readonly number[] | undefined): KeySource => {
     const count = own?.length ?? keys;
@@ -40,11 +40,11 @@ export async function runLap({ doors, pids, shape, connections, depth, keys, ran
     return own === undefined ? source : { ...source, next: () => own[source.next()] ?? 0 };
   };
   const common = sourceOf(undefined);
-  const sources = doors.map(({ keys: own }) => (own === undefined ? common : sourceOf(own)));
+  const sources = endpoints.map(({ keys: own }) => (own === undefined ? common : sourceOf(own)));
   const buffer = Buffer.alloc(READ_BYTES);
   const lanes = Array.from({ length: connections }, (_, i) => {
-    const door = doors[i % doors.length] ?? { host: '127.0.0.1', port: 0 };
-    return new Lane({ door, shape, depth, buffer, keys: sources[i % doors.length] ?? common, tally });
+    const endpoint = endpoints[i % endpoints.length] ?? { host: '127.0.0.1', port: 0 };
+    return new Lane({ endpoint, shape, depth, buffer, keys: sources[i % endpoints.length] ?? common, tally });
   });
   try {
     await Promise.all(lanes.map(({ connected }) => connected));

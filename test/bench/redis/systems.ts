@@ -10,14 +10,14 @@ import { slotOf } from '../../../src/cluster/slots.js';
 import { freePorts } from '../../support/free-ports.js';
 import { ProcessCluster, type NodeFlags } from '../../support/process-cluster.js';
 import { eccShape, nameOf, raftShape, RS_2_1 } from '../ecc/shapes.js';
-import type { Door } from './lane.js';
+import type { Endpoint } from './lane.js';
 
 export type SystemName = 'dcache' | 'redis';
 
 export interface System {
   /** In tables. */
   readonly name: string;
-  readonly doors: readonly Door[];
+  readonly endpoints: readonly Endpoint[];
   readonly pids: readonly number[];
   /** Replicas that a set waits for with WAIT; 0: the system answers when it is done. */
   readonly replicas: number;
@@ -66,7 +66,7 @@ export async function startDcache(
   }
   return {
     name: `dcache ${nameOf(shape)}`,
-    doors: ports.map((port) => doorAt(port, tls)),
+    endpoints: ports.map((port) => endpointAt(port, tls)),
     pids: cluster.pids,
     cluster,
     replicas: 0,
@@ -88,8 +88,8 @@ export async function asClusterClients(dcache: DcacheSystem, keys: number): Prom
     const port = slots.find(([from, to]) => from <= slot && slot <= to)?.[2]?.[1] ?? first;
     byPort.set(port, [...(byPort.get(port) ?? []), key]);
   }
-  const doors = [...byPort].map(([port, own]) => ({ ...doorAt(port, undefined), keys: own }));
-  return { ...dcache, name: `${name}, cluster clients`, doors, stop: () => Promise.resolve() };
+  const endpoints = [...byPort].map(([port, own]) => ({ ...endpointAt(port, undefined), keys: own }));
+  return { ...dcache, name: `${name}, cluster clients`, endpoints, stop: () => Promise.resolve() };
 }
 
 /** @param program `redis-server`, `valkey-server`, or the path of either. */
@@ -104,10 +104,10 @@ export async function startRedis(
   // Valkey also installs itself as redis-server, so the name is taken from the program's own output.
   const release = versionOf(program)?.replace(/ server v=(\S+).*/, ' $1') ?? program;
   const name = replicas === 0 ? release : `${release} with WAIT ${replicas}`;
-  const doors = ports.slice(0, 1).map((port) => doorAt(port, tls));
-  return { name, doors, pids, replicas, lastWords: () => '', stop };
+  const endpoints = ports.slice(0, 1).map((port) => endpointAt(port, tls));
+  return { name, endpoints, pids, replicas, lastWords: () => '', stop };
 }
 
-function doorAt(port: number, tls: TlsFiles | undefined): Door {
+function endpointAt(port: number, tls: TlsFiles | undefined): Endpoint {
   return { host: '127.0.0.1', port, ...(tls === undefined ? {} : { ca: readFileSync(tls.ca, 'utf8') }) };
 }
