@@ -69,7 +69,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        mode: [raft, scripts, ecc, group, leases, near]
+        mode: [directed, raft, scripts, ecc, group, near, transactions]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
