@@ -13,21 +13,24 @@ export class MalformedBytes extends Error {
 
 export class ByteReader {
   private readonly bytes: Uint8Array;
-  private position = 0;
+  private position: number;
+  private readonly limit: number;
 
-  /** Borrows `bytes` for as long as the reader, or any view that it has returned, is in use. */
-  constructor(bytes: Uint8Array) {
+  /** Borrows `bytes[from..to)` for as long as the reader, or any view that it has returned, is in use. */
+  constructor(bytes: Uint8Array, from = 0, to = bytes.length) {
+    this.position = from;
+    this.limit = Math.min(to, bytes.length);
     // A Buffer would hand out Buffers, whose slice() does not copy.
     this.bytes =
       bytes.constructor === Uint8Array ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   get remaining(): number {
-    return this.bytes.length - this.position;
+    return this.limit - this.position;
   }
 
   uint8(): number {
-    const value = this.bytes[this.position];
+    const value = this.peek();
     if (value === undefined) throw new MalformedBytes(`ends at byte ${this.position}`);
     this.position++;
     return value;
@@ -35,14 +38,14 @@ export class ByteReader {
 
   /** Returns the next byte without consuming it, or undefined at the end. */
   peek(): number | undefined {
-    return this.bytes[this.position];
+    return this.position < this.limit ? this.bytes[this.position] : undefined;
   }
 
   varint(): number {
     let value = 0;
     let scale = 1;
     for (let i = 0; i < 8; i++) {
-      const byte = this.bytes[this.position];
+      const byte = this.peek();
       if (byte === undefined) throw new MalformedBytes(`ends at byte ${this.position}`);
       this.position++;
       value += (byte & 0x7f) * scale;
@@ -58,7 +61,7 @@ export class ByteReader {
   /** Reads a signed 32-bit integer. */
   int32(): number {
     const { bytes, position } = this;
-    if (position + 4 > bytes.length) throw this.tooShort(4);
+    if (position + 4 > this.limit) throw this.tooShort(4);
     this.position += 4;
     // Not through `raw`: a view costs more than all of this, and entries are full of tags and locations.
     const low = (bytes[position] ?? 0) | ((bytes[position + 1] ?? 0) << 8);
@@ -78,7 +81,7 @@ export class ByteReader {
   /** Skips the zeros that ByteWriter.align wrote. */
   align(unitBytes: number): void {
     for (; this.position % unitBytes !== 0; this.position++) {
-      if (this.bytes[this.position] !== 0) throw new MalformedBytes(`padding is not zero at byte ${this.position}`);
+      if (this.peek() !== 0) throw new MalformedBytes(`padding is not zero at byte ${this.position}`);
     }
   }
 

@@ -4,7 +4,7 @@
  */
 
 /** Consecutive strings, each preceded by its length as a varint. */
-interface Span {
+export interface Span {
   readonly block: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -13,6 +13,8 @@ interface Span {
 export interface StringSink {
   /** Receives the string `block[start..end)`. */
   bulk(block: Uint8Array, start: number, end: number): void;
+  /** The fast path, which takes any number of strings from the start of a span, and returns the offset after them. */
+  shortStrings?(span: Span, skippedBytes: number): number;
 }
 
 export class PackedStrings {
@@ -36,8 +38,9 @@ export class PackedStrings {
   }
 
   writeTo(sink: StringSink): void {
-    for (const { block, start, end } of this.spans) {
-      for (let at = start; at < end;) {
+    for (const span of this.spans) {
+      const { block, end } = span;
+      for (let at = sink.shortStrings?.(span, this.skippedBytes) ?? span.start; at < end;) {
         let length = 0;
         for (let shift = 0, byte = 0x80; byte >= 0x80; shift += 7) {
           byte = block[at++] ?? 0;

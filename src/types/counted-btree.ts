@@ -13,7 +13,6 @@
  *
  * Pages of any size are read. The larger ones of release 0.3.0 are split when something is inserted into them.
  */
-import { ByteReader } from '../base/byte-reader.js';
 import { bytesEqual, EMPTY_BYTES } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -21,7 +20,7 @@ import type { Paced } from '../base/paced.js';
 import { PackedStrings } from '../base/packed-strings.js';
 import { PAGE_FIELD, ROOT_FIELD } from '../store/hashes/bucket-tables.js';
 import type { Fields } from '../store/keyspace.js';
-import { encodeChild, Page, shortestSeparator, withNumber } from './page.js';
+import { decodeBranch, encodeBranch, encodeChild, Page, shortestSeparator } from './page.js';
 import { MOST_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
 
 export interface OrderedOptions {
@@ -89,7 +88,7 @@ export class CountedBTree {
     this.header = new TreeRoot(store.get(ROOT_FIELD));
     this.mayTruncate = options.mayTruncate === true;
     this.allowsLarge = store.allowsLargeElements === true;
-    this.root = new Page(this.header.page);
+    this.root = this.header.page;
   }
 
   get count(): number {
@@ -227,13 +226,13 @@ export class CountedBTree {
       page.implied = Math.min(page.implied, page.length - 1);
       page.hasPopped = false;
       if (level > 0) this.maybeTruncate(page);
-      this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : withNumber(page.implied, page.view));
+      this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : encodeBranch(page));
     });
     if (!this.isOnePage) this.maybeTruncate(this.root);
     this.changed = undefined;
     this.isRootChanged = false;
     if (this.count === 0) this.store.delete(ROOT_FIELD);
-    else this.store.set(ROOT_FIELD, this.header.encode(this.root.view));
+    else this.store.set(ROOT_FIELD, this.header.encode(this.root));
   }
 
   /** Cuts off the long separators of a branch, so that it stays small however much its elements have in common. */
@@ -309,7 +308,8 @@ export class CountedBTree {
     for (let level = this.header.height; level > 0; level--) {
       let index = 0;
       if (2 * at < count)
-        for (; index < page.length - 1 && at >= page.countAt(index); index++) at -= page.countAt(index);
+        for (count = page.countAt(0); index < page.length - 1 && at >= count; count = page.countAt(++index))
+          at -= count;
       else for (index = page.length, at -= count; index > 0 && at < 0;) at += page.countAt(--index);
       path?.push({ page, number, index });
       number = page.numberAt(index);
@@ -423,7 +423,7 @@ export class CountedBTree {
   /** Cuts a page into full ones, of which it is the first. */
   private cutToFit(page: Page, level: number): Page[] {
     let items = 1;
-    while (items < page.length && this.fits(items + 1, page.startOf(items + 1), level)) items++;
+    while (items < page.length && this.fits(items + 1, page.bytesBefore(items + 1), level)) items++;
     return items === page.length ? [page] : [page, ...this.cutToFit(page.cut(items), level)];
   }
 
@@ -545,16 +545,6 @@ function leafNames(branch: Page, first: number, count: number): string[] {
   for (let index = first, left = count; left > 0 && index < branch.length; left -= branch.countAt(index++))
     names.push(PAGE_FIELD + branch.numberAt(index));
   return names;
-}
-
-/** @param count The number of elements below the branch. */
-function decodeBranch(bytes: Uint8Array, count: number): Page {
-  const reader = new ByteReader(bytes);
-  const implied = reader.varint();
-  const page = new Page(reader.raw(reader.remaining));
-  page.implied = implied;
-  page.addToCount(implied, count - page.countBefore(page.length));
-  return page;
 }
 
 /** Returns the error for a missing page. Without it, a search for the page's elements would never terminate. */

@@ -25,20 +25,21 @@ export class Page {
   private content: Uint8Array;
   /** Whether `content` may be written to. */
   private isOwn = false;
-  /** The offset of each item, including its length prefix, followed by the end of the last item. */
+  /** The offset in `content` of each item's length prefix, and the end of the last item. Other bytes are ignored. */
   private starts: number[];
   /** What has been added to the count of one child but is not in `content` yet. Most branches are never written. */
   private pendingIndex = 0;
   private pendingCount = 0;
 
-  /** @param bytes The encoded page, which is borrowed and never modified. */
-  constructor(bytes: Uint8Array) {
+  /** @param bytes Bytes that hold the encoded page from `from` on. They are borrowed and never modified. */
+  constructor(bytes: Uint8Array, from = 0) {
     this.content = bytes;
-    this.starts = startsIn(bytes);
+    this.starts = startsIn(bytes, from);
   }
 
   /** The encoded page, in memory of its own. For a branch, the bytes are borrowed until the next change. */
   get bytes(): Uint8Array {
+    this.trim();
     if (!this.isOwn) {
       const copy = SLAB.take(this.content.length);
       copy.set(this.content);
@@ -46,7 +47,7 @@ export class Page {
       this.isOwn = true;
     }
     if (this.pendingCount !== 0) {
-      writeCount(this.content, this.itemAt(this.pendingIndex), this.countAt(this.pendingIndex));
+      writeInt32(this.content, this.itemAt(this.pendingIndex), this.countAt(this.pendingIndex));
       this.pendingCount = 0;
     }
     return this.content;
@@ -54,11 +55,36 @@ export class Page {
 
   /** Works like `bytes`, but may return the borrowed bytes that the page was made from. */
   get view(): Uint8Array {
-    return this.pendingCount === 0 ? this.content : this.bytes;
+    if (this.pendingCount !== 0) return this.bytes;
+    this.trim();
+    return this.content;
+  }
+
+  /** Narrows `content` to the items. */
+  private trim(): void {
+    const { starts, content } = this;
+    if (this.sizeBytes === content.length) return;
+    const from = this.startOf(0);
+    this.content = content.subarray(from, this.startOf(this.length));
+    if (from > 0) for (let i = 0; i < starts.length; i++) starts[i] = (starts[i] ?? 0) - from;
+  }
+
+  /** Copies the encoded page to `target`, and returns the offset after it. */
+  writeTo(target: Uint8Array, at: number): number {
+    const { content, sizeBytes, pendingIndex } = this;
+    const from = this.startOf(0);
+    copyPart(content, from, from + sizeBytes, target, at);
+    if (this.pendingCount !== 0) writeInt32(target, at + this.itemAt(pendingIndex) - from, this.countAt(pendingIndex));
+    return at + sizeBytes;
   }
 
   get sizeBytes(): number {
-    return this.content.length;
+    return this.bytesBefore(this.length);
+  }
+
+  /** Returns the size of the items before `index`. */
+  bytesBefore(index: number): number {
+    return this.startOf(index) - this.startOf(0);
   }
 
   get length(): number {
@@ -107,7 +133,7 @@ export class Page {
   }
 
   addToCount(index: number, more: number): void {
-    if (index !== this.pendingIndex) this.content = this.view;
+    if (index !== this.pendingIndex && this.pendingCount !== 0) this.content = this.bytes;
     this.pendingIndex = index;
     this.pendingCount += more;
   }
@@ -138,28 +164,31 @@ export class Page {
 
   /** The index of the item that reaches the midpoint of the bytes, but never the first item. */
   get middle(): number {
-    return this.search(1, (index) => 2 * this.startOf(index + 1) >= this.content.length);
+    return this.search(1, (index) => 2 * this.bytesBefore(index + 1) >= this.sizeBytes);
   }
 
   /** Replaces `count` items with a copy of `item`. */
   splice(index: number, count: number, item?: Uint8Array): void {
-    const { view, starts } = this;
-    const from = this.startOf(index);
-    const to = this.startOf(index + count);
-    const growth = (item === undefined ? 0 : numberBytes(item.length) + item.length) - (to - from);
-    if (item === undefined && to === view.length) this.content = view.subarray(0, from);
-    else if (item === undefined && from === 0) this.content = view.subarray(to);
+    if (this.pendingCount !== 0) this.content = this.bytes;
+    const { content, starts, length } = this;
+    if (item === undefined && index + count === length) for (let i = 0; i < count; i++) starts.pop();
+    else if (item === undefined && index === 0) this.starts = starts.slice(count);
     else {
-      const bytes = SLAB.take(view.length + growth);
-      if (from > 0) bytes.set(from === view.length ? view : view.subarray(0, from));
-      if (item !== undefined) bytes.set(item, writeNumber(bytes, from, item.length));
-      if (to < view.length) bytes.set(to === 0 ? view : view.subarray(to), to + growth);
+      const added = item === undefined ? 0 : numberBytes(item.length) + item.length;
+      const before = this.bytesBefore(index);
+      const bytes = SLAB.take(before + added + this.sizeBytes - this.bytesBefore(index + count));
+      copyPart(content, this.startOf(0), this.startOf(index), bytes, 0);
+      if (item !== undefined) copyPart(item, 0, item.length, bytes, writeNumber(bytes, before, item.length));
+      copyPart(content, this.startOf(index + count), this.startOf(length), bytes, before + added);
       this.content = bytes;
       this.isOwn = true;
+      const skipped = this.startOf(0);
+      const shift = before + added - this.startOf(index + count);
+      if (skipped > 0) for (let i = 0; i < index; i++) starts[i] = (starts[i] ?? 0) - skipped;
+      for (let i = index + count; i <= length; i++) starts[i] = (starts[i] ?? 0) + shift;
+      if (item === undefined) starts.splice(index, count);
+      else starts.splice(index, count, before);
     }
-    for (let i = index + count; i < starts.length; i++) starts[i] = (starts[i] ?? 0) + growth;
-    if (item === undefined) starts.splice(index, count);
-    else starts.splice(index, count, from);
   }
 
   /** Splits off the items from `index` on into a new page. */
@@ -169,18 +198,17 @@ export class Page {
     return upper;
   }
 
-  append({ view: content }: Page): void {
-    const bytes = SLAB.take(this.content.length + content.length);
-    bytes.set(this.view);
-    bytes.set(content, this.content.length);
+  append(other: Page): void {
+    const bytes = SLAB.take(this.sizeBytes + other.sizeBytes);
+    other.writeTo(bytes, this.writeTo(bytes, 0));
     this.content = bytes;
-    this.starts = startsIn(bytes);
+    this.starts = startsIn(bytes, 0);
+    this.pendingCount = 0;
     this.isOwn = true;
   }
 
-  /** Returns the offset of an item, which is the size of those before it. */
-  startOf(index: number): number {
-    return this.starts[index] ?? this.content.length;
+  private startOf(index: number): number {
+    return this.starts[index] ?? this.starts[this.length] ?? 0;
   }
 
   private itemAt(index: number): number {
@@ -204,7 +232,8 @@ export class Page {
 
   /** Returns the first index at which the monotonic predicate holds, or the length if there is none. */
   search(from: number, holds: (index: number) => boolean): number {
-    let [low, high] = [from, this.length];
+    let low = from;
+    let high = this.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (holds(middle)) high = middle;
@@ -216,7 +245,7 @@ export class Page {
 
 export function encodeChild(count: number, number: number, first: Uint8Array): Uint8Array {
   const bytes = SLAB.take(COUNT_BYTES + numberBytes(number) + first.length);
-  writeCount(bytes, 0, count);
+  writeInt32(bytes, 0, count);
   bytes.set(first, writeNumber(bytes, COUNT_BYTES, number));
   return bytes;
 }
@@ -228,28 +257,51 @@ export function shortestSeparator(lower: Uint8Array, upper: Uint8Array): Uint8Ar
   return upper.subarray(0, shared + 1);
 }
 
-/** Returns a varint followed by a copy of `rest`. */
-export function withNumber(number: number, rest: Uint8Array): Uint8Array {
-  const bytes = SLAB.take(numberBytes(number) + rest.length);
-  bytes.set(rest, writeNumber(bytes, 0, number));
+export function encodeBranch(branch: Page): Uint8Array {
+  const bytes = SLAB.take(numberBytes(branch.implied) + branch.sizeBytes);
+  branch.writeTo(bytes, writeNumber(bytes, 0, branch.implied));
   return bytes;
 }
 
-function startsIn(bytes: Uint8Array): number[] {
-  const starts = [0];
-  for (let at = 0; at < bytes.length; starts.push(at)) {
+/** @param count The number of elements below the branch. */
+export function decodeBranch(bytes: Uint8Array, count: number): Page {
+  const page = new Page(bytes, behindNumber(bytes, 0));
+  page.implied = readNumber(bytes, 0);
+  page.addToCount(page.implied, count - page.countBefore(page.length));
+  return page;
+}
+
+/** Up to this length, a loop is faster than a view and a native copy. */
+const BYTEWISE_BYTES = 64;
+
+function copyPart(source: Uint8Array, from: number, to: number, target: Uint8Array, at: number): void {
+  if (to - from <= BYTEWISE_BYTES) for (let i = from; i < to; i++) target[at + i - from] = source[i] ?? 0;
+  else target.set(to - from === source.length ? source : source.subarray(from, to), at);
+}
+
+/** Offsets are collected here, so that each page allocates one array of the right size. */
+const STARTS = [0];
+
+function startsIn(bytes: Uint8Array, from: number): number[] {
+  let count = 0;
+  for (let at = from; at < bytes.length;) {
+    STARTS[count++] = at;
     const length = bytes[at] ?? 0;
     at = length < 0x80 ? at + 1 + length : behindNumber(bytes, at) + readNumber(bytes, at);
   }
+  STARTS[count++] = bytes.length;
+  const starts = STARTS.slice(0, count);
+  if (count > LONG_BYTES) STARTS.length = 1;
   return starts;
 }
 
-function writeCount(bytes: Uint8Array, at: number, count: number): void {
+export function writeInt32(bytes: Uint8Array, at: number, count: number): void {
   for (let i = 0; i < COUNT_BYTES; i++) bytes[at + i] = count >>> (8 * i);
 }
 
 /** Reads a varint without shifts, because a queue can go through more than 2^32 pages. */
 function readNumber(bytes: Uint8Array, start: number): number {
+  if ((bytes[start] ?? 0) < 0x80) return bytes[start] ?? 0;
   let value = 0;
   for (let at = behindNumber(bytes, start) - 1; at >= start; at--) value = value * 0x80 + ((bytes[at] ?? 0) & 0x7f);
   return value;
@@ -261,13 +313,14 @@ function behindNumber(bytes: Uint8Array, start: number): number {
   return at + 1;
 }
 
-function writeNumber(bytes: Uint8Array, start: number, value: number): number {
-  let [at, rest] = [start, value];
+export function writeNumber(bytes: Uint8Array, start: number, value: number): number {
+  let at = start;
+  let rest = value;
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes[at++] = (rest % 0x80) | 0x80;
   bytes[at] = rest;
   return at + 1;
 }
 
-function numberBytes(value: number): number {
+export function numberBytes(value: number): number {
   return value < 0x80 ? 1 : 1 + numberBytes(Math.floor(value / 0x80));
 }

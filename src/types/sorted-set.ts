@@ -14,7 +14,7 @@ import { PackedStrings } from '../base/packed-strings.js';
 import type { Field } from '../store/hashes/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES } from './counted-btree.js';
-import { Page } from './page.js';
+import type { Page } from './page.js';
 import { ROOT_NAME, TreeRoot } from './tree-root.js';
 
 export interface ScoredMember {
@@ -93,7 +93,7 @@ export function membersIn({ name, value }: Field): readonly ScoredMember[] {
 
 function compactPageIn(root: Uint8Array | null | undefined): Page | undefined {
   const { form, page } = new TreeRoot(root);
-  return form === 'compact' ? new Page(page) : undefined;
+  return form === 'compact' ? page : undefined;
 }
 
 function scoreOnPage(page: Page, member: Uint8Array): number | undefined {

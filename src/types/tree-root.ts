@@ -8,10 +8,9 @@
  * follows the form that it finds.
  */
 import { ByteReader } from '../base/byte-reader.js';
-import { ByteWriter } from '../base/byte-writer.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../base/bytes.js';
 import { ROOT_FIELD } from '../store/hashes/bucket-tables.js';
-import { Page } from './page.js';
+import { numberBytes, Page, writeInt32, writeNumber } from './page.js';
 
 /**
  * The forms, whose indexes are stored.
@@ -28,7 +27,6 @@ const FORMS = ['plain', 'deque', 'separated', 'compact', 'truncated'] as const;
 export type TreeForm = (typeof FORMS)[number];
 
 const HEIGHTS = 32;
-const MOST_HEADER_BYTES = 32;
 const SLAB = new ByteSlab();
 
 export const MOST_SEPARATOR_BYTES = 1024;
@@ -46,12 +44,16 @@ export class TreeRoot {
   /** The push buffer, and whether it precedes the tree's elements or follows them. */
   buffer: Page | undefined;
   isBufferLeft = false;
-  /** The page as it was stored, which is borrowed. */
-  readonly page: Uint8Array = EMPTY_BYTES;
+  /** The stored page, whose bytes are borrowed. */
+  readonly page: Page;
 
   /** @param bytes The stored root, if the tree has elements. */
   constructor(bytes: Uint8Array | null | undefined) {
-    if (!bytes) return;
+    this.page = bytes ? new Page(bytes, this.decodeHeader(bytes)) : new Page(EMPTY_BYTES);
+  }
+
+  /** Returns the offset of the page. */
+  private decodeHeader(bytes: Uint8Array): number {
     const reader = new ByteReader(bytes);
     this.count = reader.varint();
     const shape = reader.uint8();
@@ -65,7 +67,7 @@ export class TreeRoot {
       this.isBufferLeft = buffered % 2 === 1;
       if (buffered > 1) this.buffer = new Page(reader.raw(buffered >> 1));
     }
-    this.page = reader.raw(reader.remaining);
+    return bytes.length - reader.remaining;
   }
 
   /** The number of elements, including the buffered ones. */
@@ -73,14 +75,21 @@ export class TreeRoot {
     return this.count + (this.buffer?.length ?? 0);
   }
 
-  encode(page: Uint8Array): Uint8Array {
-    const buffered = this.buffer?.view ?? EMPTY_BYTES;
-    const writer = new ByteWriter(SLAB.take(MOST_HEADER_BYTES + buffered.length + page.length)).varint(this.count);
-    writer.uint8(FORMS.indexOf(this.form) * HEIGHTS + this.height).varint(this.nextNumber);
-    if (this.form === 'deque') {
-      writer.int32(this.firstLeaf).int32(this.lastLeaf);
-      writer.varint(2 * buffered.length + (this.isBufferLeft ? 1 : 0)).raw(buffered);
+  encode(page: Page): Uint8Array {
+    const { count, nextNumber, form, buffer } = this;
+    const buffered = 2 * (buffer?.sizeBytes ?? 0) + (this.isBufferLeft ? 1 : 0);
+    const endsBytes = form === 'deque' ? 8 + numberBytes(buffered) + (buffered >> 1) : 0;
+    const bytes = SLAB.take(numberBytes(count) + 1 + numberBytes(nextNumber) + endsBytes + page.sizeBytes);
+    let at = writeNumber(bytes, 0, count);
+    bytes[at++] = FORMS.indexOf(form) * HEIGHTS + this.height;
+    at = writeNumber(bytes, at, nextNumber);
+    if (form === 'deque') {
+      writeInt32(bytes, at, this.firstLeaf);
+      writeInt32(bytes, at + 4, this.lastLeaf);
+      const bufferAt = writeNumber(bytes, at + 8, buffered);
+      buffer?.writeTo(bytes, bufferAt);
     }
-    return writer.raw(page).written();
+    page.writeTo(bytes, at + endsBytes);
+    return bytes;
   }
 }

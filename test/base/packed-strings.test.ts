@@ -19,3 +19,14 @@ it('cuts a string whose length exceeds its block', () => {
   strings.add(Uint8Array.of(100, 1, 2), 0, 101, 1);
   expect(strings.toViews()).toEqual([Uint8Array.of(1, 2)]);
 });
+
+it.each([0, 8])('encodes small pages alike for every length, without the first %i bytes', (skipped) => {
+  for (let length = 0; length < 140; length++) {
+    const stored = [length, 0, 5, length].map((each) => Buffer.alloc(skipped + each, `ab${each}`));
+    const block = stored.reduce((writer, string) => writer.lengthAndBytes(string), new ByteWriter()).finish();
+    const strings = new PackedStrings(skipped);
+    strings.add(block, 0, block.length, stored.length);
+    const expected = stored.map((string) => string.subarray(skipped));
+    expect(writtenReply({ type: 'packed', strings }, 2)).toEqual(writtenReply(expected, 2));
+  }
+});

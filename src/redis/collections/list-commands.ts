@@ -49,24 +49,52 @@ const POP_EVENTS = { left: 'lpop', right: 'rpop' } as const;
  */
 const PUSHED: RepeatedElements = { start: () => 1, width: 1, copies: 2, reply: 'last' };
 
-const pushing = (end: End, onlyIfThere = false): Handler =>
-  function* (context, args) {
+/** Pushes and pops of one element, which are what queues send, do without a generator. */
+const pushing =
+  (end: End, onlyIfThere = false): Handler =>
+  (context, args) => {
     const key = arg(args, 0);
     const list = List.open(context.keyspace, key);
     if (onlyIfThere && list.length === 0) return 0;
-    yield* list.pushAll(end, args.slice(1));
-    list.save();
-    context.notify('l', PUSH_EVENTS[end], key);
-    return list.length;
+    if (args.length > 2) return pushMany(context, key, list, end, args.slice(1));
+    list.push(end, arg(args, 1));
+    return savePush(context, key, list, end);
   };
 
-const popping = (end: End): Handler =>
-  function* (context, args) {
+function* pushMany(
+  context: CommandContext,
+  key: Buffer,
+  list: List,
+  end: End,
+  elements: readonly Buffer[],
+): Paced<Reply> {
+  yield* list.pushAll(end, elements);
+  return savePush(context, key, list, end);
+}
+
+function savePush(context: CommandContext, key: Buffer, list: List, end: End): number {
+  list.save();
+  context.notify('l', PUSH_EVENTS[end], key);
+  return list.length;
+}
+
+const popping =
+  (end: End): Handler =>
+  (context, args) => {
     if (args.length > 2) throw new CommandError(`ERR wrong number of arguments for '${POP_EVENTS[end]}' command`);
-    const count = args.length < 2 ? undefined : positive(arg(args, 1));
-    const elements = yield* popFrom(context, arg(args, 0), end, count ?? 1);
-    return count === undefined ? (elements?.[0] ?? null) : (elements ?? NO_ARRAY);
+    const key = arg(args, 0);
+    if (args.length === 2) return popCount(context, key, end, positive(arg(args, 1)));
+    const list = List.open(context.keyspace, key);
+    if (list.length === 0 || context.quota.grant(1) === 0) return null;
+    const element = list.pop(end) ?? null;
+    list.save();
+    notifyRemoval(context, 'l', POP_EVENTS[end], key, list.length);
+    return element;
   };
+
+function* popCount(context: CommandContext, key: Buffer, end: End, count: number): Paced<Reply> {
+  return (yield* popFrom(context, key, end, count)) ?? NO_ARRAY;
+}
 
 /** Returns undefined if there is no such list. */
 function* popFrom(context: CommandContext, key: Uint8Array, end: End, count: number): Paced<Uint8Array[] | undefined> {

@@ -8,11 +8,13 @@ import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Features } from '../../compat/features.js';
 import type { Collection } from '../../store/collection.js';
+import { ROOT_FIELD } from '../../store/hashes/bucket-tables.js';
 import type { Field } from '../../store/hashes/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../../store/keyspace.js';
 import type { ReadKey } from '../../store/overlay/overlay-key.js';
 import type { FieldReader, HashChange, KeyEvent, Script } from '../../store/requests.js';
 import { KeyNeeded, type LoneResult } from '../../store/scripts.js';
+import { ROOT_NAME } from '../../types/tree-root.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
 import { decodeProgram, encodeCommands, isCommandList, type WatchedKey } from '../scripts/program.js';
 import { type Command, hasArity } from './command.js';
@@ -127,6 +129,17 @@ const ignoreEvent: CommandContext['notify'] = () => undefined;
 /** Up to this many changes are searched linearly. */
 const FEW_CHANGES = 32;
 
+/** One scratch array for each usual length of a field name. */
+const NAMES = Array.from({ length: 48 }, (_, length) => new Uint8Array(length));
+
+/** Works like `fromLatin1`, but the result is valid only until the next call. */
+function borrowedBytesOf(name: string): Uint8Array {
+  const bytes = NAMES[name.length];
+  if (bytes === undefined) return fromLatin1(name);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = name.charCodeAt(i);
+  return bytes;
+}
+
 class LoneContext implements CommandContext, Keyspace, CollectionFields {
   readonly keyspace: Keyspace = this;
   readonly random = Math.random;
@@ -176,9 +189,9 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   }
 
   get(name: string): Uint8Array | undefined {
-    const index = this.names.indexOf(name);
+    const index = this.names.length === 0 ? -1 : this.names.indexOf(name);
     if (index >= 0) return this.values[index];
-    const value = this.reader === undefined ? null : this.reader.field(fromLatin1(name));
+    const value = this.reader === undefined ? null : this.reader.field(borrowedBytesOf(name));
     if (value === undefined) throw NEEDS_OVERLAY;
     this.count(value?.length ?? 0);
     return value ?? undefined;
@@ -200,8 +213,10 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
     const { key, of, values } = this;
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
-    for (const [i, text] of this.names.entries()) {
-      const [name, value] = [fromLatin1(text), values[i]];
+    let index = 0;
+    for (const text of this.names) {
+      const name = text === ROOT_FIELD ? ROOT_NAME : fromLatin1(text);
+      const value = values[index++];
       if (value === undefined) names.push(name);
       else fields.push({ name, value });
     }

@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { assertNever } from '../../base/assert.js';
-import type { PackedStrings } from '../../base/packed-strings.js';
+import type { PackedStrings, Span } from '../../base/packed-strings.js';
 import type { PinnedValue } from '../../store/requests.js';
 import { doubleText } from './doubles.js';
 
@@ -170,9 +170,17 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
 /** Replies are short-lived, so consecutive ones share a block. */
 const SHARED_BLOCK_BYTES = 32 * 1024;
 
+/** A page is copied here, so that it can be read four bytes at a time without a new DataView. */
+const PAGE = new Uint8Array(2048);
+const PAGE_WORDS = new DataView(PAGE.buffer);
+/** An empty string takes one byte in a page, and this many in a reply. */
+const EMPTY_BULK_BYTES = 6;
+const CRLF = 0x0d0a;
+
 /** Encodes one reply after another. */
 class BlockSink implements ReplySink {
   private block = new Uint8Array(0);
+  private words = new DataView(this.block.buffer);
   /** The start and the end of the current reply. */
   private from = 0;
   private at = 0;
@@ -194,6 +202,33 @@ class BlockSink implements ReplySink {
   bulk(bytes: Uint8Array, from = 0, to = bytes.length): void {
     this.reserve(to - from + MOST_FRAMING_BYTES);
     this.at = writeBulkAt(this.block, this.at, bytes, from, to);
+  }
+
+  /** Writes strings of less than 100 bytes. The last word of a copy may overshoot, and is then overwritten. */
+  shortStrings({ block, start, end }: Span, skippedBytes: number): number {
+    if (block.length + 4 > PAGE.length) return start;
+    PAGE.set(block);
+    this.reserve(EMPTY_BULK_BYTES * (end - start) + 4);
+    const { words } = this;
+    let { at } = this;
+    let next = start;
+    while (next < end) {
+      const stored = PAGE_WORDS.getUint8(next);
+      const length = stored - skippedBytes;
+      const from = next + 1 + skippedBytes;
+      if (stored >= 100 || length < 0 || from + length > end) break;
+      words.setUint8(at++, DOLLAR);
+      if (length >= 10) words.setUint8(at++, ZERO + ((length / 10) | 0));
+      words.setUint8(at, ZERO + (length % 10));
+      words.setUint16(at + 1, CRLF);
+      at += 3;
+      for (let i = 0; i < length; i += 4) words.setInt32(at + i, PAGE_WORDS.getInt32(from + i, true), true);
+      words.setUint16(at + length, CRLF);
+      at += length + 2;
+      next = from + length;
+    }
+    this.at = at;
+    return next;
   }
 
   pinned({ parts }: PinnedValue): void {
@@ -220,6 +255,7 @@ class BlockSink implements ReplySink {
   private moveTo(blockBytes: number): void {
     const begun = this.block.subarray(this.from, this.at);
     this.block = new Uint8Array(blockBytes);
+    this.words = new DataView(this.block.buffer);
     this.block.set(begun);
     [this.from, this.at] = [0, begun.length];
   }

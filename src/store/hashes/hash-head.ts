@@ -11,7 +11,6 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { ByteSlab } from '../../base/bytes.js';
 import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import type { RecordView } from '../segments/record.js';
 import type { HashCounts } from './bucket-sizes.js';
@@ -32,14 +31,17 @@ export interface HashHead extends HashCounts {
 
 export const NO_PIECES: ReadonlyMap<number, number> = new Map();
 
-const SLAB = new ByteSlab();
+const WRITER = new ByteWriter();
+const START = new Uint8Array(HEAD_VALUE_BYTES);
 
+/** Returns the encoded head, which is borrowed until the next call. */
 export function encodeHashHead(head: HashHead): Uint8Array {
   const { run, pageBuckets, valueBytes, fieldCount, weight, storedBytes, pieces, root } = head;
-  const writer = new ByteWriter(SLAB.take(48 + (root?.length ?? 0)));
-  writer.raw(encodeHeadValue({ version: run, count: bucketCount(head), valueBytes }));
+  const writer = WRITER;
+  writer.clear();
+  writer.raw(encodeHeadValue({ version: run, count: bucketCount(head), valueBytes }, START));
   writer.varint(fieldCount).varint(weight).varint(storedBytes);
-  for (const [bucket, records] of pieces) writer.varint(bucket).varint(records);
+  if (pieces.size > 0) for (const [bucket, records] of pieces) writer.varint(bucket).varint(records);
   if (head.overflowBytes > 0) writer.varint(0).varint(1).varint(head.overflowBytes).varint(head.nextOverflow);
   if (pageBuckets > 0) {
     writer.varint(pageBuckets).varint(0);
@@ -54,7 +56,7 @@ export function encodeHashHead(head: HashHead): Uint8Array {
 /** Decodes the value in `view`, which is the head of a collection or its lazy-free record. */
 export function decodeHashHead(view: RecordView): HashHead {
   const { version: run, count, valueBytes } = decodeHeadValue(view);
-  const reader = new ByteReader(view.bytes.subarray(view.keyEnd + HEAD_VALUE_BYTES, view.valueEnd));
+  const reader = new ByteReader(view.bytes, view.keyEnd + HEAD_VALUE_BYTES, view.valueEnd);
   const fieldCount = reader.varint();
   const weight = reader.varint();
   const storedBytes = reader.varint();

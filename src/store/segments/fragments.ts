@@ -18,8 +18,7 @@ export interface HeadValue {
   readonly valueBytes: number;
 }
 
-export function encodeHeadValue(head: HeadValue): Uint8Array {
-  const bytes = new Uint8Array(HEAD_VALUE_BYTES);
+export function encodeHeadValue(head: HeadValue, bytes = new Uint8Array(HEAD_VALUE_BYTES)): Uint8Array {
   write48(bytes, 0, head.version);
   for (let i = 0; i < 4; i++) bytes[6 + i] = head.count >>> (8 * i);
   write48(bytes, 10, head.valueBytes);

@@ -358,12 +358,16 @@ class LineSums {
 
 function sumOf(words: Int32Array, line: number): number {
   const end = (line + 1) << LINE_WORDS_SHIFT;
-  let even = 0;
-  let odd = 0;
-  for (let at = line << LINE_WORDS_SHIFT; at < end; at += 2) {
-    even = ((even << 1) | (even >>> 31)) ^ (words[at] ?? 0);
-    odd = ((odd << 1) | (odd >>> 31)) ^ (words[at + 1] ?? 0);
+  let sum = 0;
+  // Every word is rotated by another amount than its neighbours, so that equal damage to them does not cancel out.
+  for (let at = line << LINE_WORDS_SHIFT; at < end; at += 8) {
+    const low = (words[at] ?? 0) ^ rotl(words[at + 1] ?? 0, 7) ^ rotl(words[at + 2] ?? 0, 31);
+    const middle = rotl(words[at + 3] ?? 0, 6) ^ rotl(words[at + 4] ?? 0, 30) ^ rotl(words[at + 5] ?? 0, 5);
+    sum = rotl(sum, 4) ^ low ^ middle ^ rotl(words[at + 6] ?? 0, 29) ^ rotl(words[at + 7] ?? 0, 4);
   }
-  const sum = even ^ ((odd << 7) | (odd >>> 25));
   return (sum ^ (sum >>> 16)) & 0xffff;
+}
+
+function rotl(word: number, bits: number): number {
+  return (word << bits) | (word >>> (32 - bits));
 }
