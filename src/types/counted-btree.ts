@@ -127,7 +127,7 @@ export class CountedBTree {
     const found: Uint8Array[] = [];
     for (let place = Math.max(0, from); ;) {
       const piece = new PackedStrings(skippedBytes);
-      const isComplete = this.collect(place, to, piece);
+      const isComplete = this.collect(place, to, piece, true);
       piece.toViews(found);
       if (isComplete) return found;
       place += piece.count;
@@ -136,11 +136,11 @@ export class CountedBTree {
   }
 
   /** Appends a range of elements to `found`. Returns false if it has stopped early, because a pause is due. */
-  collect(from: number, to: number, found: PackedStrings): boolean {
+  collect(from: number, to: number, found: PackedStrings, keeps = false): boolean {
     const end = Math.min(to, this.count);
     for (let place = Math.max(0, from); place < end;) {
       const path: Step[] = [];
-      let { page, index } = this.descend(place, path);
+      let { page, index } = this.descend(place, path, 0, keeps);
       const above = path.at(-1);
       for (let next = (above?.index ?? 0) + 1; ; next++) {
         const count = Math.min(page.length - index, end - place);
@@ -149,7 +149,7 @@ export class CountedBTree {
         if (place === end || found.bytes >= BYTES_A_PIECE) return place === end;
         if (above === undefined || next === above.page.length) break;
         if (next === above.index + 1) this.store.readAhead?.(leafNames(above.page, next, end - place));
-        page = this.child(above.page, next, 0);
+        page = this.child(above.page, next, 0, keeps);
         index = 0;
       }
     }
@@ -271,8 +271,11 @@ export class CountedBTree {
     if (number !== 0) (this.changed ??= new Map()).set(number, level);
   }
 
-  /** @param level The level of the child. */
-  private child(parent: Page, index: number, level: number): Page {
+  /**
+   * @param level The level of the child.
+   * @param keeps Whether the page stays decoded, which a page that will be changed must.
+   */
+  private child(parent: Page, index: number, level: number, keeps = true): Page {
     const number = parent.numberAt(index);
     let page = this.pages?.get(number);
     if (page !== undefined) return page;
@@ -280,7 +283,7 @@ export class CountedBTree {
     if (bytes === undefined) throw pageMissing();
     const count = parent.countAt(index);
     page = level === 0 ? this.decodeLeaf(bytes, number, count) : decodeBranch(bytes, count);
-    (this.pages ??= new Map()).set(number, page);
+    if (keeps) (this.pages ??= new Map()).set(number, page);
     return page;
   }
 
@@ -301,7 +304,7 @@ export class CountedBTree {
    * @param unwanted The number of elements from there on that are not needed. A page that holds only those is not read,
    *   and an empty page stands in for it.
    */
-  private descend(place: number, path?: Step[], unwanted = 0): Step {
+  private descend(place: number, path?: Step[], unwanted = 0, keeps = true): Step {
     let { root: page, count } = this;
     let number = 0;
     let at = place;
@@ -316,7 +319,7 @@ export class CountedBTree {
       count = page.countAt(index);
       if (level === 1 && at === 0 && count > 0 && count <= unwanted)
         return { page: new Page(EMPTY_BYTES), number, index: 0 };
-      page = this.child(page, index, level - 1);
+      page = this.child(page, index, level - 1, keeps);
     }
     if (page.length !== count || at < 0 || (at >= count && this.count > 0)) throw pageMissing();
     return { page, number, index: at };

@@ -21,7 +21,7 @@ const READ: readonly CommandFlag[] = ['readonly'];
 const range =
   (form: RangeForm): Handler =>
   ({ keyspace }, args) => {
-    const query = rangeQuery(args.slice(1), form);
+    const query = rangeQuery(args, form);
     const set = SortedSet.open(keyspace, arg(args, 0));
     const [from, to] = ranksIn(set, query);
     const strings = query.withScores || query.isReversed ? undefined : set.tryPacked(from, to);
@@ -60,7 +60,7 @@ export function* store(
 }
 
 function* storeRange(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
-  const query = rangeQuery(args.slice(2), { stores: true });
+  const query = rangeQuery(args, { stores: true });
   const source = SortedSet.open(context.keyspace, arg(args, 1));
   return yield* store(context, 'zrangestore', arg(args, 0), yield* source.slice(...ranksIn(source, query)));
 }

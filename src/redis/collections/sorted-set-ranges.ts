@@ -18,7 +18,8 @@ const ZERO = Uint8Array.of(0);
  * @param isReversed Whether the highest score comes first.
  */
 function byRank(first: Buffer, last: Buffer, isReversed: boolean): Range {
-  const [start, end] = [integer(first), integer(last)];
+  const start = integer(first);
+  const end = integer(last);
   return ({ count }) => {
     const from = Math.max(0, start < 0 ? count + start : start);
     const to = Math.min(count, (end < 0 ? count + end : end) + 1);
@@ -95,7 +96,7 @@ export function rangeOf(kind: RangeKind, min: Buffer, max: Buffer, isReversed = 
   return kind === 'score' ? byScore(min, max) : byLex(min, max);
 }
 
-export const sizeOf = ([from, to]: RankRange): number => Math.max(0, to - from);
+export const sizeOf = (ranks: RankRange): number => Math.max(0, ranks[1] - ranks[0]);
 
 export interface RangeQuery {
   readonly withScores: boolean;
@@ -114,12 +115,13 @@ export interface RangeForm {
   readonly stores?: boolean;
 }
 
-/** @param args The arguments, starting at the range. */
 export function rangeQuery(args: readonly Buffer[], form: RangeForm): RangeQuery {
   let { kind, isReversed } = form;
   let withScores = false;
-  let [offset, limit] = [0, -1];
-  for (let i = 2; i < args.length; i++) {
+  let offset = 0;
+  let limit = -1;
+  const start = form.stores === true ? 2 : 1;
+  for (let i = start + 2; i < args.length; i++) {
     const option = word(args, i);
     if (option === 'withscores' && form.stores !== true) withScores = true;
     else if (option === 'limit' && i + 2 < args.length) {
@@ -137,7 +139,8 @@ export function rangeQuery(args: readonly Buffer[], form: RangeForm): RangeQuery
   if (withScores && kind === 'lex') {
     throw syntaxError('WITHSCORES not supported in combination with BYLEX');
   }
-  const [first, last] = [arg(args, 0), arg(args, 1)];
+  const first = arg(args, start);
+  const last = arg(args, start + 1);
   const isTurned = isReversed === true && kind !== 'rank';
   const range = isTurned ? rangeOf(kind, last, first) : rangeOf(kind, first, last, isReversed);
   return { withScores, range, offset, limit, isReversed: isReversed === true };

@@ -56,7 +56,7 @@ export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: 
 const ANY_TYPE = { type: 'any' } as const;
 
 export function requestFor(keys: readonly Uint8Array[], script: Script): ScriptedTransaction {
-  const [key] = keys;
+  const key = keys[0];
   assert(key !== undefined, 'a program goes where its keys are');
   const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: ANY_TYPE }));
   return { type: 'transaction', key, unchanged: [], requests, script };

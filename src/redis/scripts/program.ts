@@ -314,7 +314,7 @@ export function encodeReplies(replies: readonly Uint8Array[] | 'changed' | 'tooL
 export type CommandReplies = readonly Uint8Array[] | 'changed' | 'tooLarge' | { readonly refused: Uint8Array };
 
 export function decodeReplies(encodedReply: Uint8Array): CommandReplies {
-  const [outcome] = encodedReply;
+  const outcome = encodedReply[0];
   if (isTooMuch(encodedReply)) return 'tooLarge';
   if (outcome === OUTCOME.changed) return 'changed';
   if (outcome !== OUTCOME.done) return { refused: encodedReply };

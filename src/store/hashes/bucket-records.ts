@@ -145,8 +145,8 @@ export class BucketRecords extends NumberedRecords {
     const { found } = partition;
     if (bucket === ROOT_BUCKET && head.root !== undefined) return head.root;
     const own = this.find(numberOf(bucket));
-    if (own === 0 || (verifies && !partition.isSound(own))) return undefined;
-    const isListed = this.listed.has(bucket);
+    if (own === 0 || (verifies && !partition.isSound(own, found.sizeBytes))) return undefined;
+    const isListed = this.listed.size > 0 && this.listed.has(bucket);
     if (pieceCountIn(found) === 0 && !isListed) return found.value();
     const pieces = this.valuesOf(this.ofBucket(bucket).slice(isListed ? 0 : 1), verifies);
     return pieces && concatBytes(pieces);

@@ -286,14 +286,17 @@ export class PartitionStore implements LocationCommands {
     return false;
   }
 
-  /** Works like `isReadable`, but drops nothing. */
-  isSound(location: Location): boolean {
+  /**
+   * Works like `isReadable`, but drops nothing.
+   * @param sizeBytes The record's size, if it has just been read.
+   */
+  isSound(location: Location, sizeBytes?: number): boolean {
     const segment = this.table.get(segmentOf(location));
     if (!segment.isRaw) return false;
     if (!this.checksBytes || segment.state !== 'sealed') return true;
     const offset = offsetOf(location);
-    this.scratch.read(segment.bytes, offset);
-    if (segment.isAsNoted(offset, this.scratch.sizeBytes)) return true;
+    if (sizeBytes === undefined) this.scratch.read(segment.bytes, offset);
+    if (segment.isAsNoted(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;
     // Nothing was noted yet of a segment that has come from elsewhere.
     if (hashBytes(segment.bytes, segment.length, 0) !== segment.checksum) return false;
     this.table.noteBytes(segment);
