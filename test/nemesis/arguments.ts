@@ -27,7 +27,7 @@ of all requests is judged by the checker of linearizability.
   --minutes M         how long, 1 by default; fractions too
   --only KIND,KIND    only these kinds of faults: ${FAULT_KINDS.slice(0, 6).join(', ')},
                       ${FAULT_KINDS.slice(6).join(', ')}
-  --all-at-once       raft mode: now and then kills all nodes at once, which loses nothing since the log is durable
+  --all-at-once       sometimes kills all nodes at once; ecc mode then runs with --persist always
   --network HOW       what lies between the nodes: proxies, TCP proxies of this program, the default; or namespaces, of Linux, where cuts
                       lose packets, and only nodes and cuts fail
   --whole-within S    the bound, 90 s by default
@@ -152,11 +152,8 @@ function parse(args: readonly string[]): Arguments | string {
   const wholeBoundMs = Number(values['whole-within']) * 1_000;
   if (!(wholeBoundMs > 0)) return `--whole-within is a number of seconds above 0, not "${values['whole-within']}"`;
   const allAtOnce = values['all-at-once'];
-  if (allAtOnce && mode === 'ecc') return '--all-at-once is for raft mode: in ecc mode memory is all there is';
   if (network !== 'proxies' && network !== 'namespaces') return `--network is proxies or namespaces, not "${network}"`;
-  const possible = kindsFor(mode, allAtOnce).filter(
-    (kind) => network === 'proxies' || KINDS_OF_NAMESPACES.includes(kind),
-  );
+  const possible = kindsFor(allAtOnce).filter((kind) => network === 'proxies' || KINDS_OF_NAMESPACES.includes(kind));
   const kinds = kindsOf(possible, values.only);
   if (typeof kinds === 'string') return kinds;
   const shape = shapeOf(mode, values);

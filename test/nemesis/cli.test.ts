@@ -31,6 +31,7 @@ test('what is left out has its default', () => {
   expect(runOf('--mode', 'raft', '--minutes', '0.5')).toMatchObject({ shape: { nodes: 3 }, lengthMs: 30_000 });
   expect(runOf('--only', 'pause,kill').kinds).toEqual(['kill', 'pause']);
   expect(runOf('--network', 'namespaces').kinds).not.toContain('slow');
+  expect(runOf('--all-at-once').kinds).toContain('crash-all');
   expect(runOf('--mode', 'raft', '--all-at-once').kinds).toContain('crash-all');
 });
 
@@ -44,7 +45,6 @@ test.each([
   [['--network', 'wires'], /--network is proxies or namespaces/],
   [['--network', 'namespaces', '--only', 'slow'], /"slow" is none/],
   [['--only', 'kill,flood'], /"flood" is none/],
-  [['--all-at-once'], /is for raft mode/],
   [['--mode', 'raft', '--nodes', '2'], /tolerates no failure/],
   [['--nodes', '4', '--k', '2', '--m', '2'], /k must be a majority/],
   [['--programs', '--only', 'kill'], /--only takes bullmq, celery, rq/],

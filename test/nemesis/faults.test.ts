@@ -35,8 +35,7 @@ test('those who suffer are hit more often', () => {
   expect(hitsOf(drawMany(1, ['kill'], ['n3']))).toBeGreaterThan(1.2 * hitsOf(drawMany(1, ['kill'])));
 });
 
-test('all nodes are killed at once only in raft mode and only when asked for', () => {
-  expect(kindsFor('raft', true)).toContain('crash-all');
-  expect(kindsFor('raft', false)).not.toContain('crash-all');
-  expect(kindsFor('ecc', true)).not.toContain('crash-all');
+test('all nodes are killed at once only when asked for', () => {
+  expect(kindsFor(true)).toContain('crash-all');
+  expect(kindsFor(false)).not.toContain('crash-all');
 });

@@ -1,6 +1,5 @@
 /** Defines the faults that the nemesis can inject, and how one is drawn. This module is pure. */
 import { assertNever } from '../../src/base/assert.js';
-import type { Mode } from '../../src/base/ids.js';
 import type { Prng } from '../../src/base/prng.js';
 
 /** Kinds of faults, as they are counted and as `--only` names them. */
@@ -86,9 +85,9 @@ export interface Victims {
   readonly suffering: readonly string[];
 }
 
-/** Which kinds a cluster can meet. @param allAtOnce whether all nodes may be killed at once, which loses what is only in memory */
-export function kindsFor(mode: Mode, allAtOnce: boolean): readonly FaultKind[] {
-  return FAULT_KINDS.filter((kind) => kind !== 'crash-all' || (allAtOnce && mode === 'raft'));
+/** @param allAtOnce Whether all nodes may be killed at once. */
+export function kindsFor(allAtOnce: boolean): readonly FaultKind[] {
+  return FAULT_KINDS.filter((kind) => kind !== 'crash-all' || allAtOnce);
 }
 
 /** @param kinds at least one */

@@ -77,6 +77,7 @@ class Run {
     const network = args.network === 'proxies' ? new LinkProxies() : new NamespaceNetwork(folder);
     const cluster = await SpawnedCluster.start(shape, {
       network,
+      flags: shape.mode === 'ecc' && kinds.includes('crash-all') ? ['--persist', 'always'] : [],
       supervised: true,
       logFolder: folder,
       logLevel: 'info',

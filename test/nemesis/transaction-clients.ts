@@ -1,5 +1,6 @@
 /** Runs multi-key transactions and scripts at each node's plain Redis port for the duration of a round. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { Transfers } from './transfers.js';
 import { Redis, ReplyError } from 'ioredis';
 import type { Prng } from '../../src/base/prng.js';
 import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
@@ -14,6 +15,7 @@ export class TransactionClients {
   private readonly endpoints: readonly string[];
   private readonly prng: Prng;
   private readonly history: AppendHistory;
+  private readonly transfers: Transfers;
   private readonly open = new Map<string, Redis>();
   private readonly lanes: readonly Promise<void>[];
   private isStopped = false;
@@ -22,9 +24,12 @@ export class TransactionClients {
     this.endpoints = endpoints;
     this.prng = prng;
     this.history = new AppendHistory(prefix);
+    this.transfers = new Transfers(prefix, prng);
     this.lanes = endpoints.map(async (address) => {
       while (!this.isStopped) {
-        const isDone = await this.perform(address, this.history.beginRandom(prng));
+        const isDone = prng.chance(1, 3)
+          ? await this.attempt(address, (client) => this.transfers.transfer(client))
+          : await this.perform(address, this.history.beginRandom(prng));
         await pause(isDone ? prng.below(THINK_MS) : RECONNECT_MS);
       }
     });
@@ -42,7 +47,7 @@ export class TransactionClients {
    * @throws Finding
    */
   async judge(boundMs: number): Promise<number> {
-    const { history, prng, endpoints } = this;
+    const { history, transfers, prng, endpoints } = this;
     const deadlineMs = performance.now() + boundMs;
     for (const key of history.writtenKeys) {
       while (!(await this.perform(prng.pick(endpoints), history.begin([key], [])))) {
@@ -50,25 +55,44 @@ export class TransactionClients {
         await pause(RECONNECT_MS);
       }
     }
+    while (endpoints.length > 0 && !(await this.attempt(prng.pick(endpoints), (client) => transfers.settle(client)))) {
+      if (performance.now() > deadlineMs) throw new Finding('stuck', 'a lock or an intent is left');
+      await pause(RECONNECT_MS);
+    }
+    if (transfers.wrongBalances !== undefined)
+      throw new Finding('violation', `balances do not add up: ${transfers.wrongBalances.join(', ')}`);
     const anomaly = history.findAnomaly();
     if (anomaly !== undefined) throw new Finding('violation', `transactions are not strictly serializable: ${anomaly}`);
-    return history.transactions.filter(({ outcome }) => outcome === 'done').length;
+    return transfers.done + history.transactions.filter(({ outcome }) => outcome === 'done').length;
   }
 
-  /** Returns whether the transaction has been acknowledged. Nothing is sent twice: a failure ends the connection. */
+  /** Returns whether the transaction has been acknowledged. */
   private async perform(address: string, transaction: AppendTransaction): Promise<boolean> {
+    const onNotDone = (): void => void (transaction.outcome = 'not-done');
+    const work = async (client: Redis): Promise<void> => {
+      const replies = await this.send(client, transaction);
+      if (replies === undefined) onNotDone();
+      else this.history.onDone(transaction, replies);
+    };
+    return (await this.attempt(address, work, onNotDone)) && transaction.outcome === 'done';
+  }
+
+  /** Returns whether `work` has succeeded. Nothing is sent twice: a failure ends the connection. */
+  private async attempt(
+    address: string,
+    work: (client: Redis) => Promise<void>,
+    onNotDone?: () => void,
+  ): Promise<boolean> {
     const options = { retryStrategy: () => null, enableReadyCheck: false, commandTimeout: COMMAND_TIMEOUT_MS };
     // A connection error also fails the command in flight.
     const client = this.open.get(address) ?? new Redis(`redis://${address}`, options).on('error', () => undefined);
     this.open.set(address, client);
     try {
-      const replies = await this.send(client, transaction);
-      if (replies === undefined) transaction.outcome = 'not-done';
-      else this.history.onDone(transaction, replies);
-      return replies !== undefined;
+      await work(client);
+      return true;
     } catch (error) {
       if (error instanceof Error && error instanceof ReplyError && errorOfReply(error.message).outcome === 'not-done')
-        transaction.outcome = 'not-done';
+        onNotDone?.();
       client.disconnect();
       this.open.delete(address);
       return false;
