@@ -25,7 +25,7 @@ export interface Entry {
 }
 
 export const STATE_NAME = Buffer.from(STATE_FIELD);
-const GROUPS = 'g';
+export const GROUPS_FIELD = 'g';
 const ID_BYTES = 16;
 const STAMP_BYTES = 8;
 /** Allocates bytes that live only as long as a command. */
@@ -80,7 +80,7 @@ export class Stream implements OpenCollection {
     const reader = new ByteReader(state);
     [this.lastId, this.deletedId] = [idIn(reader.raw(ID_BYTES)), idIn(reader.raw(ID_BYTES))];
     this.added = reader.varint();
-    const groups = fields.get(GROUPS);
+    const groups = fields.get(GROUPS_FIELD);
     if (groups !== undefined) this.readGroups(new ByteReader(groups));
   }
 
@@ -244,7 +244,7 @@ export class Stream implements OpenCollection {
   private writeGroups(): void {
     const writer = new ByteWriter().varint(this.nextGroup);
     for (const [name, number] of this.groupNumbers) writer.varint(number).lengthAndBytes(Buffer.from(name, 'latin1'));
-    this.fields.set(GROUPS, writer.finish());
+    this.fields.set(GROUPS_FIELD, writer.finish());
   }
 }
 

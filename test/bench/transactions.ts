@@ -8,7 +8,7 @@ import { median } from '../../src/bench/measure/statistics.js';
 import { startDcache } from './redis/systems.js';
 
 const [KEYS_A_COMMAND, CONNECTIONS, COMMANDS_A_CONNECTION] = [100, 8, 8];
-const [WARM_UP_ROUNDS, ROUNDS] = [2, 3];
+const [WARM_UP_ROUNDS, ROUNDS] = [5, 5];
 const VALUE = 'v'.repeat(100);
 
 /** In this order, so that the keys exist when they are read and deleted. */

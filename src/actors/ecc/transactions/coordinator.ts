@@ -20,7 +20,8 @@ interface Queued {
 
 /** The limits of a shared attempt. Its programs may run several times, each time without a pause. */
 const MOST_REQUESTS = 32;
-const MOST_BYTES = 64 * 1024;
+/** An EVAL carries the text of its script, which has 40 KB in BullMQ. */
+const MOST_BYTES = LIMITS.maxTransactionBytes;
 /** An attempt that waits longer for a partition releases its other locks. The time doubles with each attempt. */
 const FIRST_LOCK_TIMEOUT_MS = 1_000;
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */

@@ -6,12 +6,15 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { Collection } from '../../../store/collection.js';
 import { partOf } from '../../../store/commands/get.js';
+import { pageTagOf } from '../../../store/hashes/bucket-tables.js';
 import { type Field, fieldsIn } from '../../../store/hashes/fields.js';
 import { encodeValues, valuesIn } from '../../../store/hashes/hash-answers.js';
 import type { ReadKey } from '../../../store/overlay/overlay-key.js';
 import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../../store/requests.js';
 import { isMemberField } from '../../../types/sorted-set.js';
+import { GROUPS_FIELD } from '../../../types/stream.js';
 import { type KeySnapshot, wholeRead } from './key-snapshots.js';
 import { tooLarge } from './transaction-deps.js';
 
@@ -23,16 +26,17 @@ const MOST_WHOLE_BYTES = LIMITS.maxTransactionBytes;
 /** A range of a larger collection takes three round trips and runs for each branch, so a long one counts as too large. */
 const MOST_ROUND_TRIPS = 128;
 
+/** Its maps are created on demand, because most keys are small strings that need none. */
 class FetchedKey {
   readonly key: Uint8Array;
   readonly snapshot: KeySnapshot;
   private whole: Uint8Array | undefined;
   /** The known fields by name in Latin-1, with undefined for a missing one. */
-  private readonly fields = new Map<string, Uint8Array | undefined>();
+  private fields: Map<string, Uint8Array | undefined> | undefined;
   /** The replies to other reads, by `describe`. */
-  private readonly replies = new Map<string, Uint8Array>();
-  private readonly wantedFields = new Map<string, Uint8Array>();
-  private readonly wantedReads = new Map<string, GetRequest>();
+  private replies: Map<string, Uint8Array> | undefined;
+  private wantedFields: Map<string, Uint8Array> | undefined;
+  private wantedReads: Map<string, GetRequest> | undefined;
   private roundTrips = 0;
 
   constructor(key: Uint8Array, snapshot: KeySnapshot) {
@@ -43,7 +47,7 @@ class FetchedKey {
   }
 
   get hasMisses(): boolean {
-    return this.wantedFields.size + this.wantedReads.size > 0;
+    return (this.wantedFields ?? this.wantedReads) !== undefined;
   }
 
   /** Returns undefined if the reply is unknown and cannot be guessed. */
@@ -53,23 +57,23 @@ class FetchedKey {
     if (hash?.type === 'fields') return this.valuesOf(hash.names);
     if (whole !== undefined && hash?.type !== 'page' && hash?.type !== 'any')
       return range === undefined ? whole : whole.subarray(...partOf(whole.length, range));
-    const reply = this.replies.get(describe(request));
-    if (reply === undefined) this.wantedReads.set(describe(request), request);
+    const reply = this.replies?.get(describe(request));
+    if (reply === undefined) (this.wantedReads ??= new Map()).set(describe(request), request);
     return reply;
   }
 
   takeReads(): readonly GetRequest[] {
     const { key, wantedFields, wantedReads } = this;
     const { of, valueBytes } = this.snapshot;
-    const reads = [...wantedReads.values()];
+    const reads = [...(wantedReads?.values() ?? [])];
     if (this.roundTrips === MOST_ROUND_TRIPS) throw tooLarge('read');
-    if (of !== undefined && wantedFields.size > 0 && !reads.some(isWholeRead)) {
+    if (of !== undefined && wantedFields !== undefined && !reads.some(isWholeRead)) {
       const isSmall = valueBytes <= Math.min(MOST_WHOLE_BYTES, FIRST_WHOLE_BYTES * 2 ** this.roundTrips++);
       const names = [...wantedFields.values()];
       reads.push(isSmall ? wholeRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });
     }
-    wantedFields.clear();
-    wantedReads.clear();
+    this.wantedFields = undefined;
+    this.wantedReads = undefined;
     return reads;
   }
 
@@ -78,11 +82,12 @@ class FetchedKey {
     const { hash } = request;
     if (hash?.type === 'fields') {
       const values = valuesIn(value, hash.names.length);
-      for (const [i, name] of hash.names.entries()) this.fields.set(toLatin1(name), values[i] ?? undefined);
+      for (const [i, name] of hash.names.entries())
+        (this.fields ??= new Map()).set(toLatin1(name), values[i] ?? undefined);
       return values.every((each) => each === null);
     }
     if (isWholeRead(request)) this.whole = value;
-    else this.replies.set(describe(request), value);
+    else (this.replies ??= new Map()).set(describe(request), value);
     if (hash?.type === 'all' || hash?.type === 'some') this.addFields(fieldsIn(value));
     return false;
   }
@@ -93,17 +98,26 @@ class FetchedKey {
     const values: (Uint8Array | undefined)[] = [];
     for (const name of names) {
       const text = toLatin1(name);
-      values.push(this.fields.get(text));
-      if (this.whole !== undefined || this.fields.has(text)) continue;
-      this.wantedFields.set(text, name);
-      canGuess &&= of === 'hash' || of === 'set' || (of === 'zset' && isMemberField(name));
+      values.push(this.fields?.get(text));
+      if (this.whole !== undefined || this.fields?.has(text) === true) continue;
+      (this.wantedFields ??= new Map()).set(text, name);
+      canGuess &&= mayBeMissing(of, name, text);
     }
     return canGuess ? encodeValues(values) : undefined;
   }
 
   private addFields(fields: readonly Field[]): void {
-    for (const { name, value } of fields) this.fields.set(toLatin1(name), value);
+    for (const { name, value } of fields) (this.fields ??= new Map()).set(toLatin1(name), value);
   }
+}
+
+/**
+ * Returns whether a run can go on without a field. A new page is read before it is written, and is then rightly guessed
+ * to be missing. A command that needs a missing page fails, as if there had been no guess.
+ */
+function mayBeMissing(of: Collection | undefined, name: Uint8Array, text: string): boolean {
+  if (of === 'hash' || of === 'set' || pageTagOf(name) !== undefined) return true;
+  return of === 'zset' ? isMemberField(name) : text === GROUPS_FIELD;
 }
 
 const describe = ({ hash, range }: GetRequest): string => JSON.stringify(hash ?? range ?? null);

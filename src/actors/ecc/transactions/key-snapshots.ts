@@ -4,12 +4,14 @@
  */
 import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
 import type { ByteWriter } from '../../../base/byte-writer.js';
-import { EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
+import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { type Collection, collectionNumber, collectionOf } from '../../../store/collection.js';
+import { wallExpiry } from '../../../store/commands/write-options.js';
 import { STATE_FIELD } from '../../../store/hashes/bucket-tables.js';
 import { encodeFields, type Field } from '../../../store/hashes/fields.js';
 import type { FieldReader, GetRequest } from '../../../store/requests.js';
+import type { SegmentStore } from '../../../store/segments/segment-store.js';
 import { CountedBTree } from '../../../types/counted-btree.js';
 import type { Decisions } from '../partition/decisions.js';
 
@@ -29,6 +31,8 @@ export interface KeySnapshot {
 
 /** The largest collection that is sent whole, and the largest page that is sent unasked. */
 const SMALL_BYTES = 2 * 1024;
+
+const SLAB = new ByteSlab();
 
 export function wholeRead(key: Uint8Array, of: Collection | undefined): GetRequest {
   return of === undefined ? { type: 'get', key } : { type: 'get', key, hash: { type: 'all', of } };
@@ -54,6 +58,23 @@ export function snapshotOf(
   const hasTree = !isSmall && mostBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
   const content = value ?? (hasTree ? encodeFields(endPagesOf(reader)) : EMPTY_BYTES);
   return { version, expiresAtMs, valueBytes, of, fieldCount, takers, content, isWhole: value !== null };
+}
+
+/** The fast path of `snapshotOf` for a small string that has not expired. */
+export function trySnapshotOfString(
+  store: SegmentStore,
+  key: Uint8Array,
+  mostBytes: number,
+  takers: number,
+): KeySnapshot | undefined {
+  if (store.glance(key) !== 'hit') return undefined;
+  const { entry } = store;
+  const { version, valueBytes, tag } = entry;
+  if (valueBytes > mostBytes) return undefined;
+  const expiresAtMs = wallExpiry(entry.expiresAtMs || Infinity, store.clockOffsetMs);
+  const content = entry.copyOfValue(SLAB);
+  store.touchTag(tag);
+  return { version, expiresAtMs, valueBytes, of: undefined, fieldCount: 0, takers, content, isWhole: true };
 }
 
 function endPagesOf(reader: FieldReader): readonly Field[] {

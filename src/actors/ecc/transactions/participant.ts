@@ -14,7 +14,7 @@ import type { ScriptedTransaction } from '../../../store/scripts.js';
 import { costOfWrite } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
-import { snapshotOf, writeSnapshot } from './key-snapshots.js';
+import { snapshotOf, trySnapshotOfString, writeSnapshot } from './key-snapshots.js';
 import type { Grant, GrantedKey } from './lock-table.js';
 import { beginResponse, decodeMessage, type Effects, type Message, type MessageOf, NO_EFFECTS } from './messages.js';
 import type { PartitionLocks } from './partition-locks.js';
@@ -115,7 +115,9 @@ export class Participant {
         continue;
       }
       const mostBytes = response.length < MOST_UNASKED_BYTES ? UNASKED_BYTES[grant.mode] : 0;
-      const snapshot = snapshotOf(decisions, key, { nowMs, mostBytes, takers: watch?.takersOf(key) ?? 0 });
+      const takers = watch?.takersOf(key) ?? 0;
+      const snapshot =
+        trySnapshotOfString(store, key, mostBytes, takers) ?? snapshotOf(decisions, key, { nowMs, mostBytes, takers });
       writeSnapshot(response, snapshot);
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
       locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
