@@ -28,7 +28,7 @@ export async function expectToPass(
     seed,
     firstRound: 1,
     lengthMs: seconds * 1_000,
-    kinds: kindsFor(shape.mode, shape.mode === 'raft'),
+    kinds: kindsFor(shape.mode === 'raft'),
     network: 'proxies' as const,
     wholeBoundMs: PATIENCE_MS,
     output: folder,
