@@ -8,10 +8,19 @@ export type KeyAnswer = Exclude<KeyReply, { readonly type: 'rejected' }>;
 export type RequestOfType<Type extends KeyRequest['type']> = Extract<KeyRequest, { readonly type: Type }>;
 export type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyAnswer, { readonly type: Type }>;
 
+/** The decoded branches of one state of a collection's main B-tree, by page number. They must not be modified. */
+export interface BranchMemo {
+  get(number: number): object | undefined;
+  /** May keep a copy of the branch. */
+  offer(number: number, branch: { copy(): object }): void;
+}
+
 /** Fields by their names in Latin-1. Values are shared and must not be modified. */
 export interface Fields {
   /** Whether all nodes read the trees that large elements need (types/counted-btree.ts). */
   readonly allowsLargeElements?: boolean;
+  /** It is set only for a command that changes nothing. */
+  readonly branches?: BranchMemo | undefined;
   get(name: string): Uint8Array | undefined;
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;

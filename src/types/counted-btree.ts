@@ -279,10 +279,14 @@ export class CountedBTree {
     const number = parent.numberAt(index);
     let page = this.pages?.get(number);
     if (page !== undefined) return page;
+    const memo = level > 0 ? this.store.branches : undefined;
+    const known = memo?.get(number);
+    if (known instanceof Page) return known;
     const bytes = this.store.get(PAGE_FIELD + number);
     if (bytes === undefined) throw pageMissing();
     const count = parent.countAt(index);
     page = level === 0 ? this.decodeLeaf(bytes, number, count) : decodeBranch(bytes, count);
+    memo?.offer(number, page);
     if (keeps) (this.pages ??= new Map()).set(number, page);
     return page;
   }

@@ -10,13 +10,14 @@ import type { Features } from '../../compat/features.js';
 import type { Collection } from '../../store/collection.js';
 import { ROOT_FIELD } from '../../store/hashes/bucket-tables.js';
 import type { Field } from '../../store/hashes/fields.js';
-import type { CollectionFields, Keyspace, OpenCollection } from '../../store/keyspace.js';
+import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../../store/keyspace.js';
 import type { ReadKey } from '../../store/overlay/overlay-key.js';
 import type { FieldReader, HashChange, KeyEvent, Script } from '../../store/requests.js';
 import { KeyNeeded, type LoneResult } from '../../store/scripts.js';
 import { ROOT_NAME } from '../../types/tree-root.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
 import { decodeProgram, encodeCommands, isCommandList, type WatchedKey } from '../scripts/program.js';
+import type { BranchCache } from './branch-cache.js';
 import { type Command, hasArity } from './command.js';
 import { type CommandContext, isPaced } from './handler.js';
 
@@ -83,6 +84,8 @@ export interface LoneSetting {
   readonly nowMs: number;
   readonly features: Features;
   readonly wantsEvents: boolean;
+  /** It is given only for a read-only command. */
+  readonly branchCache?: BranchCache | undefined;
 }
 
 /**
@@ -128,6 +131,8 @@ const ignoreEvent: CommandContext['notify'] = () => undefined;
 
 /** Up to this many changes are searched linearly. */
 const FEW_CHANGES = 32;
+/** A smaller collection has no branches below its root. */
+const BRANCHING_BYTES = 4 * 1024;
 
 /** One scratch array for each usual length of a field name. */
 const NAMES = Array.from({ length: 48 }, (_, length) => new Uint8Array(length));
@@ -153,6 +158,8 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   readonly events: KeyEvent[] | undefined;
   /** The saved changes. */
   write: LoneResult['write'];
+  branches: BranchMemo | undefined;
+  private readonly branchCache: BranchCache | undefined;
   private readonly read: ReadKey;
   private of: Collection | undefined;
   /** Undefined if the key does not exist. */
@@ -162,7 +169,8 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   private readonly values: (Uint8Array | undefined)[] = [];
   private bytes = 0;
 
-  constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents }: LoneSetting) {
+  constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents, branchCache }: LoneSetting) {
+    this.branchCache = branchCache;
     this.key = key;
     this.read = read;
     this.nowMs = Math.floor(nowMs);
@@ -185,6 +193,7 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
     if (found.type !== 'inspect' || (found.found && found.of !== of)) throw NEEDS_OVERLAY;
     this.of = of;
     this.reader = found.reader;
+    if (found.valueBytes > BRANCHING_BYTES) this.branches = this.branchCache?.memoFor(this.read, key, found.version);
     return decode(this);
   }
 

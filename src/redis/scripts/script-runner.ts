@@ -35,6 +35,7 @@ import {
 } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { ONE_PAGE_BYTES } from '../../types/counted-btree.js';
+import { BranchCache } from '../exec/branch-cache.js';
 import { type Command, CommandError, usesScatterGather, isTimeSliced } from '../exec/command.js';
 import { type ListRun, runCommands, runCommandsTimeSliced } from '../exec/command-list.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
@@ -102,6 +103,7 @@ export class ScriptRunner implements ScriptEngine {
   private readonly bounds: Bounds;
   private readonly interpreter = new Interpreter(randomInt(2 ** 32));
   private readonly overlay = new TransactionOverlay();
+  private readonly branchCache = new BranchCache();
   private nowMs = 0;
   /** Whether this runner is dedicated to one time-sliced script. */
   private isLong = false;
@@ -346,6 +348,7 @@ export class ScriptRunner implements ScriptEngine {
       nowMs,
       features: this.features,
       wantsEvents: this.watch?.wantsEvents === true,
+      branchCache: call.readsOnly ? this.branchCache : undefined,
     };
     const result = executeLone(call, key, read, setting);
     // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
