@@ -350,7 +350,7 @@ export class RpcServer {
         if (this.refuses(authContext, request, asked)) return;
         let entries: readonly ScanEntry[];
         try {
-          entries = authContext.visible(reply.entries).map(toPortable);
+          entries = authContext.visible(reply.entries).map((entry) => toPortable(entry, request.withFieldExpiry));
         } catch (error) {
           return asked.onFailure(asDcacheError(error));
         }

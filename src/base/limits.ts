@@ -48,6 +48,8 @@ export const LIMITS = {
   maxLcsCells: 2 ** 27,
   /** The maximum source size of a Redis script. No other request is served while it is compiled. */
   maxScriptBytes: 64 * KIB,
+  /** The total size of a cluster's function libraries, which travel with the member list. */
+  maxRegistryBytes: 512 * KIB,
   /** The maximum number of steps of a script. No other request is served while it runs. */
   maxScriptSteps: 1_000_000,
   /** The maximum total size of the strings and tables that a script allocates, whether or not it keeps them. */

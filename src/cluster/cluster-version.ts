@@ -59,7 +59,11 @@ export const CLUSTER_VERSIONS = [
     switchesOn:
       'small records for large collections, compact sorted sets, and pushes and pops that write only the head of a list',
   },
-  { version: 9, release: '0.4.0', switchesOn: 'collection elements of up to 16 MiB; transactions across partitions' },
+  {
+    version: 9,
+    release: '0.4.0',
+    switchesOn: 'collection elements of up to 16 MiB; transactions across partitions; the commands of Valkey 9',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

@@ -4,6 +4,7 @@
  */
 import type { ClusterId, NodeId } from '../base/ids.js';
 import type { Member, Persist } from './membership/members.js';
+import type { Registry } from './membership/registry.js';
 
 /**
  * The role of a node. `starting` means that it is looking for the other nodes, and `joining` that it is asking an
@@ -47,6 +48,7 @@ export interface ClusterView {
   readonly clusterVersion: number;
   /** The keyspace events that are published (members.ts). */
   readonly keyEvents?: string | undefined;
+  readonly registry?: Registry | undefined;
   /** The setting made by `cluster persist`, if any. */
   readonly persist?: Persist | undefined;
   /** The ids of the members that keep the cluster version below the newest one that this release supports. */
@@ -78,6 +80,7 @@ export function sameView(a: ClusterView, b: ClusterView): boolean {
     a.up === b.up &&
     a.clusterVersion === b.clusterVersion &&
     a.keyEvents === b.keyEvents &&
+    a.registry === b.registry &&
     a.persist === b.persist &&
     sameList(a.heldBackBy, b.heldBackBy) &&
     sameList(a.redisClusterAddresses.map(addressText), b.redisClusterAddresses.map(addressText)) &&

@@ -6,13 +6,17 @@
 import { assert } from '../base/assert.js';
 import { concatBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
 import { finished } from '../base/paced.js';
+import { withoutExpiryTimes } from '../store/hashes/field-expiry.js';
 import { encodeFields, type Field, FieldCursor, valueIn } from '../store/hashes/fields.js';
 import type { KeyRequest, KvRequest, ScanEntry } from '../store/requests.js';
 import { compacted, elementsIn, fieldsOfNew } from '../types/elements.js';
 import { List } from '../types/list.js';
 import { ROOT_NAME, TreeRoot } from '../types/tree-root.js';
 
-export function toPortable(entry: ScanEntry): ScanEntry {
+/** @param withFieldExpiry Whether the client reads the expiry times of hash fields. */
+export function toPortable(entry: ScanEntry, withFieldExpiry = false): ScanEntry {
+  if (entry.isHash === true && entry.of === undefined && !withFieldExpiry)
+    return { ...entry, value: withoutExpiryTimes(entry.value) };
   if (entry.of !== 'list' && entry.of !== 'zset') return entry;
   const { form } = new TreeRoot(valueIn(entry.value, ROOT_NAME));
   if (form === 'deque') return { ...entry, value: plainList(entry.value) };

@@ -9,7 +9,7 @@ import type { AuthContext } from '../service/access.js';
 import type { Ask, KvAnswer } from '../service/ask.js';
 import { isOfVersion2 } from '../store/commands/commands.js';
 import { isOversized, requestBytes } from '../store/request-sizes.js';
-import { type Caller, isAboutCollection, isAboutHash, type KvRequest } from '../store/requests.js';
+import { type Caller, isAboutCollection, isAboutHash, type KvRequest, setsFieldExpiry } from '../store/requests.js';
 import { isScripted } from '../store/scripts.js';
 import { type Feature, FEATURE_VERSIONS, type Features } from './features.js';
 import { emulateWithOldRequests } from './old-request-emulation.js';
@@ -67,7 +67,12 @@ export class VersionGate {
     if (known !== undefined) return again(known);
     this.onceEnabled(missing, (isEnabled) => {
       if (isEnabled) return again(request);
-      caller.onFailure(missingFeatureError(missing, isScripted(request) ? 'scripts' : missing));
+      caller.onFailure(
+        missingFeatureError(
+          missing,
+          isScripted(request) ? 'scripts' : missing === 'valkey9Commands' ? 'field TTLs' : missing,
+        ),
+      );
     });
   }
 
@@ -104,6 +109,7 @@ export function missingCommandError(feature: Feature, name: string): DcacheError
 
 /** Returns the feature that the request needs and the cluster lacks, among those that cannot be emulated. */
 function missingFeature(request: KvRequest, features: Features): Feature | undefined {
+  if (!features.valkey9Commands && setsFieldExpiry(request)) return 'valkey9Commands';
   if (!features.collections && isAboutCollection(request)) return 'collections';
   if (!features.hashes && isAboutHash(request)) return 'hashes';
   return !features.scripts && isScripted(request) ? 'scripts' : undefined;

@@ -2,6 +2,7 @@
  * Serves the client port: the Kv and Cluster services, the services that gRPC tools use, and links from the dcache
  * client library. It is a thin layer that translates requests and replies.
  */
+import { toLatin1 } from '../base/bytes.js';
 import type {
   Metadata,
   sendUnaryData,
@@ -45,6 +46,8 @@ import {
   type RemoveNodeRequest,
   type RemoveUserRequest,
   type RestartNodeRequest,
+  type AwaitRegistryRequest,
+  type ChangeRegistryRequest,
   type SetPersistRequest,
   type StopClusterRequest,
   type ScrubRequest,
@@ -195,6 +198,17 @@ export class ClientServer {
       })),
       setPersist: cluster('set-persist', 'admin', async ({ persist }: SetPersistRequest) => {
         await admin.setPersist(persist);
+        return {};
+      }),
+      changeRegistry: cluster('change-registry', 'admin', async ({ entries, ...rest }: ChangeRegistryRequest) => {
+        const change = {
+          ...rest,
+          entries: entries.map(({ name, value }) => [toLatin1(name), toLatin1(value)] as const),
+        };
+        return { applied: await admin.changeRegistry(change) };
+      }),
+      awaitRegistry: cluster('await-registry', 'admin', async ({ revision }: AwaitRegistryRequest) => {
+        await admin.awaitRegistry(revision);
         return {};
       }),
       restartNode: cluster('restart-node', 'admin', async ({ nodeId }: RestartNodeRequest) => {

@@ -1,4 +1,6 @@
 /** Implements the client side of the Cluster service. Each call opens and closes its own connection. */
+import { fromLatin1 } from '../base/bytes.js';
+import type { RegistryChange } from '../cluster/membership/registry.js';
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -92,6 +94,28 @@ export async function stopCluster(
 
 export async function setPersist(address: string, persist: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
   await change(address, METHODS.setPersist, { persist }, timeoutMs, dialer);
+}
+
+export async function changeRegistry(
+  address: string,
+  { entries, ...rest }: RegistryChange,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<boolean> {
+  const request = {
+    ...rest,
+    entries: entries.map(([name, value]) => ({ name: fromLatin1(name), value: fromLatin1(value) })),
+  };
+  return (await change(address, METHODS.changeRegistry, request, timeoutMs, dialer)).applied;
+}
+
+export async function awaitRegistry(
+  address: string,
+  revision: number,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.awaitRegistry, { revision }, timeoutMs, dialer);
 }
 
 export async function fetchLosses(

@@ -6,6 +6,8 @@ import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ScrubRun } from '../actors/data/data-plane.js';
 import { noLeaderError } from '../actors/data/request-router.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
+import { LIMITS } from '../base/limits.js';
+import type { RegistryChange } from '../cluster/membership/registry.js';
 import {
   acceptLosses,
   acknowledgeLosses,
@@ -16,6 +18,8 @@ import {
   removeUser,
   restartNode,
   setPersist,
+  awaitRegistry,
+  changeRegistry,
   stopCluster,
   setUser,
 } from '../grpc/cluster-client.js';
@@ -32,6 +36,7 @@ import { requireUsers, type UserChange } from '../cluster/users/users.js';
 import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
+import { NodeRegistry } from '../service/node-registry.js';
 import { mapOf } from '../service/topology.js';
 import { Reports, type ReportDeps } from './reports.js';
 
@@ -43,6 +48,10 @@ const LEADER_TIMEOUT_MS = 3_000;
 const LEADER_PAUSE_MS = 100;
 
 export class NodeAdmin implements ClusterAdmin {
+  readonly registry = new NodeRegistry({
+    propose: (change) => this.changeRegistry(change),
+    untilOthersHave: (revision) => this.untilOthersHave(revision),
+  });
   private readonly deps: ReportDeps;
   private readonly reports: Reports;
 
@@ -195,6 +204,29 @@ export class NodeAdmin implements ClusterAdmin {
   async setKeyEvents(letters: string, there: (clientAddress: string) => Promise<void>): Promise<void> {
     this.requireFeature('keyspaceEvents', 'keyspace notifications');
     await this.atLeader((control) => control.setKeyEvents(letters), there);
+  }
+
+  async changeRegistry(change: RegistryChange): Promise<boolean> {
+    this.requireFeature('valkey9Commands', 'functions and client pauses');
+    return this.atLeader(
+      (control) => control.changeRegistry(change),
+      (address) => changeRegistry(address, change, CHANGE_TIMEOUT_MS, this.deps.dialer),
+    );
+  }
+
+  async awaitRegistry(revision: number): Promise<void> {
+    await this.registry.untilRevision(revision);
+  }
+
+  /** A node that is down or slow gets the change from the log later, so its failure is not that of the change. */
+  private async untilOthersHave(revision: number): Promise<void> {
+    const { plane, config, dialer } = this.deps;
+    const others = (plane.currentView?.members ?? []).filter(
+      ({ nodeId, clientAddress }) => nodeId !== config.nodeId && clientAddress !== '',
+    );
+    await Promise.allSettled(
+      others.map(({ clientAddress }) => awaitRegistry(clientAddress, revision, LIMITS.defaultRequestTimeoutMs, dialer)),
+    );
   }
 
   findScript(digest: string): Uint8Array | undefined {

@@ -14,8 +14,10 @@ import {
 import type { ControlEvent } from '../actors/control/events.js';
 import { newLeaseMemory } from '../actors/control/ecc/lease-memory.js';
 import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
+import { FieldSweeper } from '../actors/data/field-sweeper.js';
 import { RpcServer } from '../actors/rpc-server.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
+import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import { ClientServer } from '../grpc/client-server.js';
 import { LargeValueBudgets } from '../grpc/session/session-uploads.js';
@@ -185,6 +187,11 @@ export class Node {
     const { speaker } = this;
     const { store } = this.plane;
     this.store = store;
+    const sweeper = new FieldSweeper({ plane: store, scheduler: eventLoopScheduler, logger: logger.child('expiry') });
+    watch.onSweepDue = (key) => {
+      // In raft mode every replica runs active expiry.
+      if (config.ecc !== undefined || this.view?.role === 'leader') sweeper.onDue(key);
+    };
     this.scripts.findElsewhere = new ScriptSearch(config.nodeId, store, this.security.dialer).find;
     this.topology = new TopologyUpdates(() => topologyOf(config.mode, store));
     const logins = new PasswordLogins({
@@ -249,6 +256,7 @@ export class Node {
       plane: this.plane,
       service,
       scripts: this.scripts,
+      registry: this.admin.registry,
       pubSub: this.pubSub,
       runId: randomBytes(20).toString('hex'),
       sentinel,
@@ -436,6 +444,7 @@ export class Node {
     if (told !== this.loggedView) this.logger.info({ role, term, leader, up, size }, 'cluster view changed');
     this.loggedView = told;
     this.starts.onView(view);
+    this.admin.registry.onApplied(view.registry);
     this.service.publishedVersion = view.clusterVersion;
     this.pubSub.notifications.onSetting(view.keyEvents ?? '');
     this.activity.events.onView(view, Date.now());

@@ -1,11 +1,14 @@
 /** Describes a node as its Redis clients see it, including where they reach it. */
 import type { PubSub } from '../links/pubsub/pubsub.js';
+import { FunctionLibraries } from '../redis/functions/function-libraries.js';
+import { ClientPause } from '../redis/server/client-pause.js';
 import type { RedisNode } from '../redis/server/redis-client.js';
 import type { NodeScripts } from '../redis/scripts/node-scripts.js';
 import type { SlotOwners } from '../redis/server/slot-owners.js';
 import { Tunings } from '../redis/commands/tunings.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { isLoopback, parseAddress } from '../base/address.js';
+import type { NodeRegistry } from '../service/node-registry.js';
 import type { NodeConfig } from './config.js';
 import { VERSION } from './version.js';
 import { DerivedMemoryRules } from './memory-limit.js';
@@ -18,6 +21,7 @@ export interface RedisNodeDeps {
   readonly plane: NodePlane;
   readonly service: RpcServer;
   readonly scripts: NodeScripts;
+  readonly registry: NodeRegistry;
   readonly pubSub: PubSub;
   readonly runId: string;
 }
@@ -53,6 +57,8 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     service,
     scripts,
     pubSub,
+    functions: new FunctionLibraries(deps.registry),
+    pause: new ClientPause(deps.registry),
     tunings: new Tunings(),
     servesUsersOnly: servesUsersOnly(config, listen),
     hangsUp: config.redisHangsUp && serverMode !== 'sentinel',

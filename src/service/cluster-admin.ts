@@ -3,6 +3,7 @@ import type { ScrubRun } from '../actors/data/data-plane.js';
 import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
+import type { RegistryChange } from '../cluster/membership/registry.js';
 import type { User, UserChange } from '../cluster/users/users.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
@@ -32,6 +33,10 @@ export interface ClusterAdmin {
   stopCluster(clusterId: string): Promise<readonly string[]>;
   /** Sets the persistence mode of all nodes. */
   setPersist(persist: string): Promise<void>;
+  /** Resolves with false if another change came first. */
+  changeRegistry(change: RegistryChange): Promise<boolean>;
+  /** Resolves when this node has applied the revision, or after a timeout. */
+  awaitRegistry(revision: number): Promise<void>;
   /** Returns what declaring the loss of each lost group would do. The list is empty if no group is lost. */
   previewLosses(): Promise<readonly GroupLossReport[]>;
   /** Declares the losses of these groups, as previewed. */

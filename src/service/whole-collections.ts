@@ -15,6 +15,14 @@ const CHUNK_BYTES = LIMITS.maxTransactionBytes / 4;
 const CHUNK_FIELDS = 600;
 const MOST_TRIES = 3;
 
+/** The name of a collection that is being assembled ends in this mark and 18 more bytes. */
+export const TEMPORARY_MARK = ':being-written:';
+
+/** @param name A key in Latin-1. */
+export function isTemporary(name: string): boolean {
+  return name.endsWith(TEMPORARY_MARK, name.length - 18);
+}
+
 /** Splits fields into chunks that each fit in one change. */
 export function* chunksOf(fields: Iterable<Field>): Generator<readonly Field[]> {
   let chunk: Field[] = [];

@@ -8,6 +8,9 @@ import { assert } from '../base/assert.js';
 export const COLLECTIONS = ['hash', 'set', 'zset', 'list', 'stream'] as const;
 export type Collection = (typeof COLLECTIONS)[number];
 
+/** The number in the first record of a hash that may have expiring fields. It appears nowhere else. */
+export const EXPIRING_HASH = 5;
+
 export function collectionNumber(collection: Collection): number {
   return COLLECTIONS.indexOf(collection);
 }

@@ -14,7 +14,11 @@ function namesBytes(names: readonly Uint8Array[]): number {
 }
 
 function fieldsBytes(fields: readonly Field[]): number {
-  return fields.reduce((sum, { name, value }) => sum + name.length + value.length + FIELD_BYTES, 0);
+  return fields.reduce(
+    (sum, { name, value, expiresAtMs }) =>
+      sum + name.length + value.length + FIELD_BYTES * (expiresAtMs === undefined ? 1 : 2),
+    0,
+  );
 }
 
 function changeBytes(change: HashChange): number {
@@ -23,6 +27,8 @@ function changeBytes(change: HashChange): number {
       return fieldsBytes(change.fields);
     case 'edit':
       return fieldsBytes(change.fields) + namesBytes(change.names);
+    case 'sweep':
+      return 0;
     case 'rename':
       return change.from.length + FIELD_BYTES;
     case 'remove':

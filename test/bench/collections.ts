@@ -3,7 +3,7 @@
  * It covers only their execution, in the script engine and store of one node, without network or log. If Redis is
  * installed, it reports its own time for the same commands. Members are 8 bytes long.
  *
- *   TYPE...      only these of set, hash, list, zset, bitmap and hyperloglog
+ *   TYPE...      only these of set, hash, list, zset, bitmap, hyperloglog and expiry, which needs Valkey 9
  *   --quick      a tenth of the commands
  *   --memory     instead: what five nodes of ecc mode, RS(3,2), hold for sets and sorted sets
  */
@@ -66,6 +66,11 @@ const KINDS = {
       `zrangebyscore k ${old} +inf limit 0 10`,
       'zpopmin k',
     ],
+  },
+  expiry: {
+    adds: 'hset',
+    element: (number) => [nameOf(number), nameOf(number)],
+    commands: (old, added) => [`hexpire k ${1e6 + added} fields 1 ${nameOf(old)}`],
   },
   // An element is 128 bits, so the larger bitmap has 16 MB.
   bitmap: {
@@ -167,7 +172,7 @@ async function costs(): Promise<void> {
   const table: Record<string, Record<string, string>> = {};
   try {
     for (const [type, kind] of Object.entries(KINDS)) {
-      if (CHOSEN.length > 0 && !CHOSEN.includes(type)) continue;
+      if (CHOSEN.length > 0 ? !CHOSEN.includes(type) : type === 'expiry') continue;
       const subjects = SIZES.map((size) => new Subject(kind, size));
       const rounds = Array.from({ length: ROUNDS }, () => subjects.map((subject) => subject.round()));
       const told: string[] = [];

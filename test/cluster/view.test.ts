@@ -43,6 +43,7 @@ test('views are the same when they say the same, in whatever lists', () => {
 const OTHERS: Required<ClusterView> = {
   keyEvents: 'AK',
   persist: 'off',
+  registry: { revision: 1, changeId: '', entries: [] },
   nodeId: 'n2' as NodeId,
   raftId: 2,
   clusterId: '0'.repeat(32) as ClusterId,

@@ -1,6 +1,7 @@
 /** Tests which clients the Redis port of a node serves. */
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
+import { fakeRegistries } from '../support/fake-registries.js';
 import { expect, test } from 'vitest';
 import { resolveConfig } from '../../src/node/config.js';
 import { describeNode } from '../../src/node/redis-node.js';
@@ -26,7 +27,8 @@ test.each<[string, NodeOptions, boolean]>([
   const plane = { storeStats: { bytes: 0 }, currentView: undefined } as unknown as NodePlane;
   const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')));
   const scripts = new NodeScripts(NULL_LOGGER);
-  const parts = { config, plane, service, scripts, pubSub: newPubSub(service.topology), runId: '' };
+  const [registry] = fakeRegistries();
+  const parts = { config, plane, service, scripts, registry, pubSub: newPubSub(service.topology), runId: '' };
   const { servesUsersOnly } = describeNode(parts, config.redis?.listen ?? '', { serverMode: 'standalone' });
   expect(servesUsersOnly).toBe(isForUsers);
 });

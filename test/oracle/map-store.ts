@@ -326,6 +326,7 @@ export class MapStore implements KvStore {
     const key = toLatin1(name);
     const before = this.records.get(key);
     const of = change.of ?? 'hash';
+    if (change.type === 'sweep') throw new Error('field expiry has a model of its own, in field-expiry.test.ts');
     if (change.type === 'rename') return this.takeOver(key, toLatin1(change.from));
     if (before !== undefined && before.of !== of) return wrongType(before.of);
     const fields = fieldMap(before);

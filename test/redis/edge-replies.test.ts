@@ -148,12 +148,7 @@ describe.each(['PING', 'SET other 1', 'RPUSH other 1'])('a transaction of %s tha
 test('the connection commands of Redis 7.2 and 7.4 are known', async () => {
   expect(
     await pipeline(client, ['CLIENT NO-TOUCH ON', 'WAITAOF 0 0 0', 'WAITAOF 1 0 0', 'HEXPIRE h 1 FIELDS 1 f']),
-  ).toEqual([
-    'OK',
-    [0, 0],
-    error('ERR WAITAOF cannot be used when numlocal is set'),
-    expect.stringContaining('hash fields cannot expire yet'),
-  ]);
+  ).toEqual(['OK', [0, 0], error('ERR WAITAOF cannot be used when numlocal is set'), [-2]]);
   await (await port.connect()).ask('PING');
   expect(await last('CLIENT KILL MAXAGE 100000')).toBe(0);
   vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 200_000_000);

@@ -89,6 +89,8 @@ export const NO_ADMIN: ClusterAdmin = {
   restartNode: notAsked,
   stopCluster: notAsked,
   setPersist: notAsked,
+  changeRegistry: notAsked,
+  awaitRegistry: notAsked,
   previewLosses: notAsked,
   acceptLosses: notAsked,
   acknowledgeLosses: notAsked,

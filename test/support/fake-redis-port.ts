@@ -1,4 +1,6 @@
 /** The Redis port of a node, in front of a fake cache. */
+import { FunctionLibraries } from '../../src/redis/functions/function-libraries.js';
+import { ClientPause } from '../../src/redis/server/client-pause.js';
 import type { RedisNode } from '../../src/redis/server/redis-client.js';
 import type { SlotOwners } from '../../src/redis/server/slot-owners.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
@@ -12,11 +14,13 @@ import { KeyWatch } from '../../src/store/watch/key-watch.js';
 import { Tunings } from '../../src/redis/commands/tunings.js';
 import { FakeCache } from './fake-cache.js';
 import { newPubSub } from './fake-pubsub.js';
+import { fakeRegistries } from './fake-registries.js';
 import { RedisSocket } from './redis-socket.js';
 import type { Execute } from './callers.js';
 
 function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwners | undefined): RedisNode {
   const identity = { runId: 'f'.repeat(40), version: '1.2.3', nodeId: 'n1', clusterId: 'c1', mode: 'raft' };
+  const [registry] = fakeRegistries();
   const pubSub = newPubSub(service.topology, '', scripts.engine.watch);
   return {
     serverMode: owners === undefined ? 'standalone' : 'cluster',
@@ -26,6 +30,8 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     service,
     ...identity,
     scripts,
+    functions: new FunctionLibraries(registry),
+    pause: new ClientPause(registry),
     tunings: new Tunings(),
     pubSub,
     broker: pubSub,

@@ -14,6 +14,7 @@ import { overdueFlushMs } from '../../cluster/leases/ecc-timings.js';
 import type { Persist } from '../../cluster/membership/members.js';
 import type { LossPreview } from '../../cluster/loss/loss-plan.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
+import type { RegistryChange } from '../../cluster/membership/registry.js';
 import type { UserChange, Users } from '../../cluster/users/users.js';
 import type { PeerMessage, SnapshotMessage } from '../../raft/messages.js';
 import type { NodeStatus } from '../../raft/status.js';
@@ -238,6 +239,10 @@ export class ControlActor implements PeerHandler {
   /** Sets which keyspace events are published. The cluster version must already support this. */
   async setKeyEvents(letters: string): Promise<void> {
     await this.placed().leading().membership.setKeyEvents(letters);
+  }
+
+  async changeRegistry(change: RegistryChange): Promise<boolean> {
+    return this.placed().leading().membership.changeRegistry(change);
   }
 
   async setPersist(persist: Persist): Promise<void> {

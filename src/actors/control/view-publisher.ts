@@ -90,6 +90,7 @@ export function buildView(deps: ViewDeps): ClusterView {
     voters: confState.voters,
     clusterVersion: members.version,
     keyEvents: members.keyEvents,
+    registry: members.registry,
     persist: members.persist,
     ...(deps.peerReports ?? { heldBackBy: [], redisClusterAddresses: [] }),
   };

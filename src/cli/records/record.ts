@@ -8,7 +8,8 @@ import { LIMITS } from '../../base/limits.js';
 import type { ItemOrHash } from '../../client/hashes.js';
 import { databaseOf, DATABASES, keyIn, nameOf } from '../../store/databases.js';
 import type { Collection } from '../../store/collection.js';
-import { fieldBytes, type Field } from '../../store/hashes/fields.js';
+import { fieldBytes, type Field, hasExpiry } from '../../store/hashes/fields.js';
+import { MAX_48_BITS } from '../../store/segments/record.js';
 import { elementsOfJson, KINDS_WITH_ELEMENTS, presentCollection } from './collections.js';
 import { type FieldName, fieldOf, fieldsOfJson, isAboutTime, NoText, RecordProblem, TIME_FIELDS } from './fields.js';
 
@@ -44,9 +45,33 @@ export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, now
   const shown = fields === undefined ? presentValue(value) : presentCollection(fields, of);
   const database = databaseOf(key);
   const name = { ...presentKey(nameOf(key)), ...(database === 0 ? undefined : { db: database }) };
-  const record = { ...name, ...shown, ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs }) };
+  const record = {
+    ...name,
+    ...shown,
+    ...fieldExpiryOf(fields),
+    ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs }),
+  };
   const line = JSON.stringify(record).replace(/[\u2028\u2029]/g, (end) => `\\u${end.charCodeAt(0).toString(16)}`);
   return `${line}\n`;
+}
+
+/** Lists the expiry times of a hash's fields, by their names in base64. */
+function fieldExpiryOf(fields: readonly Field[] = []): object | undefined {
+  const times = fields
+    .filter(hasExpiry)
+    .map(({ name, expiresAtMs }) => [Buffer.from(name).toString('base64'), expiresAtMs] as const);
+  return times.length === 0 ? undefined : { fieldExpiry: Object.fromEntries(times) };
+}
+
+function withFieldExpiry(fields: readonly Field[], times: unknown): readonly Field[] {
+  if (times === undefined) return fields;
+  const byName = new Map<string, unknown>(Object.entries(times ?? {}));
+  const expiring = fields.map((field) => {
+    const atMs = numberOf(byName.get(Buffer.from(field.name).toString('base64')));
+    return Number.isInteger(atMs) && atMs >= 1 && atMs <= MAX_48_BITS ? { ...field, expiresAtMs: atMs } : field;
+  });
+  if (typeof times === 'object' && expiring.filter(hasExpiry).length === byName.size) return expiring;
+  throw new RecordProblem('fieldExpiry must map fields of the hash, in base64, to Unix times in milliseconds');
 }
 
 /**
@@ -87,9 +112,10 @@ function collectionIn(json: Readonly<Record<string, unknown>>): {
     ] as const) {
       const { [field]: content, ...others } = json;
       if (content === undefined) continue;
-      if (name === 'hash' || name === 'stream') {
-        const fields = fieldsOfJson(field, content, decode);
-        return { found: { fields, ...(name === 'stream' && { of: name }) }, others };
+      if (name === 'stream') return { found: { fields: fieldsOfJson(field, content, decode), of: name }, others };
+      if (name === 'hash') {
+        const { fieldExpiry, ...rest } = others;
+        return { found: { fields: withFieldExpiry(fieldsOfJson(field, content, decode), fieldExpiry) }, others: rest };
       }
       return { found: { fields: elementsOfJson(field, name, content, decode), of: name }, others };
     }

@@ -9,7 +9,8 @@
  *                                                                          (clusterId empty: none)
  *
  * Format 5 adds keyEvents to format 4, and is written once keyEvents has been set. Format 6 adds persist (its index in
- * PERSISTS, 1 byte), and is written once persist has been set. Older formats are still read: format 3 has no version,
+ * PERSISTS, 1 byte), and is written once persist has been set. Format 7 adds the registry (registry.ts), once that has
+ * been changed. Older formats are still read: format 3 has no version,
  * format 2 also lacks admittedIncarnation, and format 1 also lacks dataAddress. Format 3 is written until the cluster
  * version rises above the first, and afterwards for commands whose encoding has not changed.
  */
@@ -20,19 +21,33 @@ import { isClusterId, isRaftId } from '../../base/ids.js';
 import { FIRST_CLUSTER_VERSION } from '../cluster-version.js';
 import { readNodeId, readText, writeText, readFormat } from '../field-codec.js';
 import { type Member, type MemberCommand, type Members, type Persist, PERSISTS } from './members.js';
+import { readRegistry, writeRegistry } from './registry.js';
 
-const FORMAT = 6;
+const FORMAT = 7;
+const WITHOUT_REGISTRY = 6;
+/** Stands for an unset `persist` in format 7. */
+const NO_PERSIST = 255;
 const WITHOUT_PERSIST = 5;
 const WITHOUT_KEY_EVENTS = 4;
 const WITHOUT_VERSION = 3;
 const FIRST_WITH_DATA_ADDRESS = 2;
 const FIRST_WITH_INCARNATION = 3;
-const KIND = { found: 1, update: 2, expect: 3, unexpect: 4, 'raise-version': 5, 'key-events': 6, persist: 7 } as const;
+const KIND = {
+  found: 1,
+  update: 2,
+  expect: 3,
+  unexpect: 4,
+  'raise-version': 5,
+  'key-events': 6,
+  persist: 7,
+  registry: 8,
+} as const;
 /** The formats of the commands that were added after format 3. */
 const FORMAT_OF: Readonly<Partial<Record<MemberCommand['type'], number>>> = {
   'raise-version': WITHOUT_KEY_EVENTS,
   'key-events': WITHOUT_PERSIST,
-  persist: FORMAT,
+  persist: WITHOUT_REGISTRY,
+  registry: FORMAT,
 };
 
 export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuffer> {
@@ -55,6 +70,8 @@ export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuf
     case 'key-events':
       writeText(writer, command.letters);
       return writer.finish();
+    case 'registry':
+      return writeRegistry(writer, command.change).finish();
     case 'persist':
       return writer.uint8(PERSISTS.indexOf(command.persist)).finish();
   }
@@ -87,6 +104,8 @@ function readCommand(reader: ByteReader, format: number): MemberCommand {
       return { type: 'raise-version', version: reader.varint() };
     case KIND['key-events']:
       return { type: 'key-events', letters: readText(reader) };
+    case KIND.registry:
+      return { type: 'registry', change: readRegistry(reader) };
     case KIND.persist:
       return { type: 'persist', persist: readPersist(reader) };
     default:
@@ -113,9 +132,10 @@ export function decodeAddedMembers(context: Uint8Array): readonly Member[] {
 }
 
 export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
-  const { version, keyEvents, persist } = members;
+  const { version, keyEvents, persist, registry } = members;
   const earlier = version > FIRST_CLUSTER_VERSION ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
-  const format = persist !== undefined ? FORMAT : keyEvents !== undefined ? WITHOUT_PERSIST : earlier;
+  const withSettings = persist !== undefined ? WITHOUT_REGISTRY : keyEvents !== undefined ? WITHOUT_PERSIST : earlier;
+  const format = registry === undefined ? withSettings : FORMAT;
   const writer = new ByteWriter().uint8(format);
   writeText(writer, members.clusterId ?? '');
   writer.varint(members.nextRaftId).varint(members.expected.length);
@@ -125,7 +145,8 @@ export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
   writeMembers(writer, members.list);
   if (format > WITHOUT_VERSION) writer.varint(version);
   if (format > WITHOUT_KEY_EVENTS) writeText(writer, keyEvents ?? '');
-  if (persist !== undefined) writer.uint8(PERSISTS.indexOf(persist));
+  if (format > WITHOUT_PERSIST) writer.uint8(persist === undefined ? NO_PERSIST : PERSISTS.indexOf(persist));
+  if (registry !== undefined) writeRegistry(writer, registry);
   return writer.finish();
 }
 
@@ -147,7 +168,8 @@ export function decodeMembers(bytes: Uint8Array): Members {
   const version = format > WITHOUT_VERSION ? reader.varint() : FIRST_CLUSTER_VERSION;
   const settings = {
     ...(format > WITHOUT_KEY_EVENTS && { keyEvents: readText(reader) }),
-    ...(format > WITHOUT_PERSIST && { persist: readPersist(reader) }),
+    ...(format > WITHOUT_PERSIST && readOptionalPersist(reader)),
+    ...(format > WITHOUT_REGISTRY && { registry: readRegistry(reader) }),
   };
   reader.end();
   return { clusterId, nextRaftId, expected, founders, list, version, ...settings };
@@ -182,6 +204,12 @@ function readMember(reader: ByteReader, format: number): Member {
   const dataAddress = format < FIRST_WITH_DATA_ADDRESS ? '' : readText(reader);
   const admittedIncarnation = format < FIRST_WITH_INCARNATION ? 0 : reader.varint();
   return { raftId, nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation };
+}
+
+function readOptionalPersist(reader: ByteReader): Pick<Members, 'persist'> {
+  if (reader.peek() !== NO_PERSIST) return { persist: readPersist(reader) };
+  reader.uint8();
+  return {};
 }
 
 function readPersist(reader: ByteReader): Persist {

@@ -9,6 +9,7 @@
  */
 import type { ClusterId, NodeId, RaftId } from '../../base/ids.js';
 import { sortedFounders, type Founder, type NodeIdentity } from './node-identity.js';
+import { applyRegistryChange, EMPTY_REGISTRY, type Registry, type RegistryChange } from './registry.js';
 
 export interface Member {
   readonly raftId: RaftId;
@@ -68,6 +69,8 @@ export interface Members {
    * The cluster-wide persistence setting, from version 5 on. If it is omitted, each node follows its own `--persist`.
    */
   readonly persist?: Persist;
+  /** It is omitted until its first change. */
+  readonly registry?: Registry;
 }
 
 export const NO_MEMBERS: Members = {
@@ -91,7 +94,8 @@ export type MemberCommand =
   /** All members support this version. Has no effect if the cluster has already reached it. */
   | { readonly type: 'raise-version'; readonly version: number }
   | { readonly type: 'key-events'; readonly letters: string }
-  | { readonly type: 'persist'; readonly persist: Persist };
+  | { readonly type: 'persist'; readonly persist: Persist }
+  | { readonly type: 'registry'; readonly change: RegistryChange };
 
 export function applyMemberCommand(members: Members, command: MemberCommand): Members {
   switch (command.type) {
@@ -115,6 +119,8 @@ export function applyMemberCommand(members: Members, command: MemberCommand): Me
       return { ...members, version: Math.max(members.version, command.version) };
     case 'key-events':
       return { ...members, keyEvents: command.letters };
+    case 'registry':
+      return { ...members, registry: applyRegistryChange(members.registry ?? EMPTY_REGISTRY, command.change) };
     case 'persist':
       return { ...members, persist: command.persist };
   }

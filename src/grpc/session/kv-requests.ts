@@ -68,9 +68,9 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
     case 'append':
       return { type: 'append', key: wire.value.key, value: wire.value.value };
     case 'scan': {
-      const { prefix, cursor, withValues, withHashes, partition } = wire.value;
+      const { prefix, cursor, withValues, withHashes, withFieldExpiry, partition } = wire.value;
       const limit = wire.value.limit === 0 ? LIMITS.defaultScanPage : wire.value.limit;
-      const hashes = withHashes === true ? { withHashes } : {};
+      const hashes = withHashes === true ? { withHashes, ...(withFieldExpiry === true && { withFieldExpiry }) } : {};
       return { type: 'scan', prefix, cursor, withValues, ...hashes, limit, ...onlyPartition(partition) };
     }
     case 'count':
@@ -235,8 +235,8 @@ function writeFields(request: KvRequest): WireRequest {
       return { $case: 'transaction', value: { unchanged, requests, script: request.script } };
     }
     case 'scan': {
-      const { prefix, cursor, limit, withValues, withHashes, partition } = request;
-      return { $case: 'scan', value: { prefix, cursor, limit, withValues, withHashes, partition } };
+      const { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, partition } = request;
+      return { $case: 'scan', value: { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, partition } };
     }
     case 'count':
       return { $case: 'count', value: { partition: request.partition } };

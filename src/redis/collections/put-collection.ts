@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../base/errors.js';
 import { crc16, SLOT_COUNT, slotOf } from '../../cluster/slots.js';
 import type { Ask } from '../../service/ask.js';
-import { chunksOf } from '../../service/whole-collections.js';
+import { TEMPORARY_MARK, chunksOf } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
@@ -115,13 +115,25 @@ async function transact(
 export function keyBeside(key: Uint8Array): Buffer {
   const slot = slotOf(key);
   // A checksum goes on as if the bytes that follow had it added, and stood alone.
-  const pair = Buffer.alloc(2);
-  while (crc16(pair) % SLOT_COUNT !== slot) pair.writeUInt16BE(pair.readUInt16BE() + 1);
+  const pair = (pairsBySlot ??= findPairs())[slot] ?? 0;
   for (;;) {
-    const other = Buffer.concat([key, Buffer.from(`:being-written:${randomBytes(8).toString('hex')}..`)]);
+    const other = Buffer.concat([key, Buffer.from(`${TEMPORARY_MARK}${randomBytes(8).toString('hex')}..`)]);
     const end = other.length - 2;
-    other.writeUInt16BE(pair.readUInt16BE() ^ crc16(other, 0, end), end);
+    other.writeUInt16BE(pair ^ crc16(other, 0, end), end);
     // Unless a brace has come of it.
     if (slotOf(other) === slot) return other;
   }
+}
+
+/** For each hash slot, two bytes that belong to it. */
+let pairsBySlot: Uint16Array | undefined;
+
+function findPairs(): Uint16Array {
+  const pairs = new Uint16Array(SLOT_COUNT);
+  const bytes = Buffer.alloc(2);
+  for (let pair = 0; pair <= 0xffff; pair++) {
+    bytes.writeUInt16BE(pair);
+    pairs[crc16(bytes) % SLOT_COUNT] = pair;
+  }
+  return pairs;
 }

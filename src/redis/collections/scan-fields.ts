@@ -30,8 +30,9 @@ function scan(keyspace: Keyspace, args: readonly Buffer[], of: Collection, items
     else if (option === 'count') {
       count = integer(arg(args, i + 1));
       if (count < 1) throw syntaxError();
-    } else if (option === 'novalues') {
-      if (of !== 'hash') throw new CommandError('ERR NOVALUES option can only be used in HSCAN');
+    } else if (option === 'novalues' || option === 'noscores') {
+      const [needed, command] = option === 'novalues' ? ['hash', 'HSCAN'] : ['zset', 'ZSCAN'];
+      if (of !== needed) throw new CommandError(`ERR ${option.toUpperCase()} option can only be used in ${command}`);
       omitsValues = true;
       i--;
     } else throw syntaxError();

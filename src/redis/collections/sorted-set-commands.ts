@@ -291,7 +291,7 @@ const ROWS: readonly CommandRow[] = [
     arity: -3,
     flags: ['readonly'],
     since: '2.8.0',
-    usage: 'key cursor [MATCH pattern] [COUNT count]',
+    usage: 'key cursor [MATCH pattern] [COUNT count] [NOSCORES]',
     summary: 'Iterates over the members and scores; a member that exists throughout the scan is returned once',
     isDirect: true,
     handler: scanning('zset', (field) =>

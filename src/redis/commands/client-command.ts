@@ -3,6 +3,7 @@ import { arg, type Command, CommandError, integer, integerFrom, NO_KEYS, syntaxE
 import type { RedisClient } from '../server/redis-client.js';
 import { errorReply, OK, type Reply } from '../resp/replies.js';
 import { beginTracking, caching, redirectOf, trackingInfo } from '../tracking/tracking-commands.js';
+import { flagsOf, matchingClients } from './client-filters.js';
 
 /** Validates a client name, which appears in lists with space-separated fields. */
 export function clientName(bytes: Buffer): string {
@@ -17,9 +18,7 @@ function describe(client: RedisClient): string {
   const { libraryVersion, lastCommand } = client;
   const [age, idle] = [connectedAtMs, askedAtMs].map((ms) => Math.floor((performance.now() - ms) / 1000));
   const queued = client.transaction?.queued.length ?? -1;
-  const flags =
-    `${client.isListening ? 'P' : ''}${client.wait === undefined ? '' : 'b'}${queued < 0 ? '' : 'x'}` || 'N';
-  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flags} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
+  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flagsOf(client)} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
 }
 
 function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
@@ -31,63 +30,13 @@ function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {
   return OK;
 }
 
-const TYPES: readonly string[] = ['normal', 'master', 'replica', 'slave', 'pubsub'];
-type Filter = (client: RedisClient) => boolean;
-
-function ofType(args: readonly Buffer[], index: number): Filter {
-  const type = word(args, index);
-  if (!TYPES.includes(type)) throw new CommandError(`ERR Unknown client type '${arg(args, index).toString()}'`);
-  return ({ isListening }) => type === (isListening ? 'pubsub' : 'normal');
-}
-
-function olderThan(text: Buffer): Filter {
-  const seconds = integerFrom(-Infinity, text, 'maxage is not an integer or out of range');
-  if (seconds <= 0) throw new CommandError('ERR maxage should be greater than 0');
-  return ({ connectedAtMs }) => performance.now() - connectedAtMs >= 1000 * seconds;
-}
-
-/** @param args The arguments after LIST. */
-function listed({ others }: RedisClient, args: readonly Buffer[]): readonly RedisClient[] {
-  const all = [...others];
-  if (args.length === 0) return all;
-  if (args.length === 2 && word(args, 0) === 'type') return all.filter(ofType(args, 1));
-  if (args.length < 2 || word(args, 0) !== 'id') throw syntaxError();
-  const ids = args.slice(1).map((id) => Number(id.toString('latin1')));
-  if (ids.some((id) => !Number.isSafeInteger(id) || id < 1)) throw new CommandError('ERR Invalid client ID');
-  return all.filter(({ id }) => ids.includes(id));
-}
-
-/** @param args The arguments after KILL: filters that must all match. */
-function filtersOf(client: RedisClient, args: readonly Buffer[]): readonly Filter[] {
-  if (args.length % 2 !== 0) throw syntaxError();
-  const filters: Filter[] = [];
-  let skipsMe = true;
-  for (let i = 0; i < args.length; i += 2) {
-    const text = arg(args, i + 1).toString();
-    const option = word(args, i);
-    if (option === 'id') {
-      const wanted = /^\d{1,15}$/.test(text) ? Number(text) : 0;
-      if (wanted < 1) throw new CommandError('ERR client-id should be greater than 0');
-      filters.push(({ id }) => id === wanted);
-    } else if (option === 'type') filters.push(ofType(args, i + 1));
-    else if (option === 'addr') filters.push(({ address }) => address === text);
-    else if (option === 'laddr') filters.push(({ localAddress }) => localAddress === text);
-    else if (option === 'user') filters.push(({ userName }) => userName === text);
-    else if (option === 'maxage') filters.push(olderThan(arg(args, i + 1)));
-    else if (option === 'skipme' && /^(yes|no)$/i.test(text)) skipsMe = text.toLowerCase() === 'yes';
-    else throw syntaxError();
-  }
-  return skipsMe ? [...filters, (other) => other !== client] : filters;
-}
-
 /** Closes the matching connections. Each still gets the replies to its earlier requests. */
 function kill(client: RedisClient, args: readonly Buffer[]): Reply {
   client.authContext.may('admin');
   const isByAddress = args.length === 1;
-  const filters = isByAddress
-    ? [({ address }: RedisClient) => address === arg(args, 0).toString()]
-    : filtersOf(client, args);
-  const found = [...client.others].filter((other) => filters.every((holds) => holds(other)));
+  const found = isByAddress
+    ? [...client.others].filter(({ address }) => address === arg(args, 0).toString())
+    : matchingClients(client, args, 'kill');
   if (isByAddress && found.length === 0) throw new CommandError('ERR No such client');
   for (const other of found) other.hangUp();
   return isByAddress ? OK : found.length;
@@ -107,6 +56,17 @@ function unblock({ others }: RedisClient, args: readonly Buffer[]): Reply {
   const isError = way === 'error';
   wait?.stop(isError ? errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK') : { type: 'no-array' });
   return wait === undefined ? 0 : 1;
+}
+
+async function pause({ authContext, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  authContext.may('admin');
+  const mode = args.length > 1 ? word(args, 1) : 'all';
+  if (args.length > 2 || (mode !== 'all' && mode !== 'write'))
+    throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
+  const ms = integerFrom(-Infinity, arg(args, 0), 'timeout is not an integer or out of range');
+  if (ms < 0) throw new CommandError('ERR timeout is negative');
+  await node.pause.begin(mode, ms);
+  return OK;
 }
 
 function isOn(args: readonly Buffer[], index: number): boolean {
@@ -131,6 +91,9 @@ const ARITY: ReadonlyMap<string, number> = new Map([
   ['caching', 2],
   ['reply', 2],
   ['unblock', -2],
+  ['capa', -2],
+  ['pause', -2],
+  ['unpause', 1],
 ]);
 
 function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
@@ -152,7 +115,7 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
     case 'info':
       return { type: 'text', text: describe(client) };
     case 'list':
-      return { type: 'text', text: listed(client, args.slice(1)).map(describe).join('') };
+      return { type: 'text', text: matchingClients(client, args.slice(1), 'list').map(describe).join('') };
     case 'kill':
       return kill(client, args.slice(1));
     case 'no-evict':
@@ -160,9 +123,16 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
       isOn(args, 1);
       return OK;
     case 'no-touch':
-      // Eviction is approximate in any case, so the reads of this client still count as uses.
-      isOn(args, 1);
+      client.isNoTouch = isOn(args, 1);
       return OK;
+    case 'capa':
+      if (args.some((_, i) => word(args, i) === 'redirect')) client.capabilities = 'r';
+      return OK;
+    case 'pause':
+      return pause(client, args.slice(1));
+    case 'unpause':
+      client.authContext.may('admin');
+      return client.node.pause.end().then(() => OK);
     case 'getredir':
       return redirectOf(client);
     case 'tracking':
@@ -193,8 +163,9 @@ export const CLIENT_COMMAND: Command = {
   keys: NO_KEYS,
   group: 'connection',
   usage:
-    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [TYPE type | ID id [id ...]] | KILL (address | filter value [filter value ...]) | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
-  summary: 'Lists, names and closes the connections to this node, and controls client-side caching',
+    'SETNAME name | GETNAME | SETINFO (LIB-NAME name | LIB-VER version) | ID | INFO | LIST [filter value ...] | KILL (address | filter value [filter value ...]) | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | CAPA capability [capability ...] | NO-EVICT (ON | OFF) | NO-TOUCH (ON | OFF) | REPLY (ON | OFF | SKIP) | TRACKING (ON | OFF) [REDIRECT id] [BCAST | OPTIN | OPTOUT] [PREFIX prefix ...] [NOLOOP] | CACHING (YES | NO) | TRACKINGINFO | GETREDIR | UNBLOCK id [TIMEOUT | ERROR]',
+  summary:
+    'Lists, names and closes the connections to this node, pauses those of all nodes, and controls client-side caching',
   isBarrier: true,
   run,
 };

@@ -7,6 +7,7 @@ import { SORTED_SET_COMBINING_COMMANDS } from '../collections/sorted-set-combini
 import { SORTED_SET_COMMANDS } from '../collections/sorted-set-commands.js';
 import { SORTED_SET_RANGE_COMMANDS } from '../collections/sorted-set-range-commands.js';
 import { STREAM_COMMANDS } from '../collections/stream-commands.js';
+import { STREAM_DELETION_COMMANDS } from '../collections/stream-deletion.js';
 import { GROUP_COMMANDS } from '../collections/stream-group-commands.js';
 import { XINFO_COMMAND } from '../collections/stream-info.js';
 import { READ_COMMANDS } from '../collections/stream-read.js';
@@ -16,11 +17,14 @@ import { GEO_COMMANDS } from '../geo/geo-commands.js';
 import { BITMAP_COMMANDS } from '../strings/bitmap-commands.js';
 import { HYPERLOGLOG_COMMANDS } from '../strings/hyperloglog-commands.js';
 import { LCS_COMMAND } from '../strings/lcs-command.js';
+import { FUNCTION_COMMAND } from '../functions/function-command.js';
 import { aclCommands } from './acl-commands.js';
 import { CLUSTER_COMMANDS } from './cluster-commands.js';
+import { CONDITIONAL_COMMANDS } from './conditional-commands.js';
 import { CONNECTION_COMMANDS } from './connection-commands.js';
 import { DUMP_COMMANDS } from './dump-commands.js';
 import { HASH_COMMANDS } from './hash-commands.js';
+import { HASH_EXPIRY_COMMANDS } from './hash-expiry-commands.js';
 import { KEY_COMMANDS } from './key-commands.js';
 import { MONITORING_COMMANDS } from './monitoring-commands.js';
 import { OBJECT_COMMAND } from './object-command.js';
@@ -30,6 +34,7 @@ import { REPLICATION_COMMANDS } from './replication-commands.js';
 import { SCRIPT_COMMANDS } from './script-commands.js';
 import { serverCommands } from './server-commands.js';
 import { STRING_COMMANDS } from './string-commands.js';
+import { SWAPDB_COMMAND } from './swap-databases.js';
 import { TRANSACTION_COMMANDS } from './transaction-commands.js';
 
 const table = new Map<string, Command>();
@@ -39,6 +44,8 @@ const groups = [
   BITMAP_COMMANDS,
   HYPERLOGLOG_COMMANDS,
   HASH_COMMANDS,
+  HASH_EXPIRY_COMMANDS,
+  CONDITIONAL_COMMANDS,
   SET_COMMANDS,
   SORTED_SET_COMMANDS,
   SORTED_SET_RANGE_COMMANDS,
@@ -50,13 +57,15 @@ const groups = [
   STREAM_COMMANDS,
   READ_COMMANDS,
   GROUP_COMMANDS,
+  STREAM_DELETION_COMMANDS,
   [XINFO_COMMAND],
   KEY_COMMANDS,
   RENAME_COMMANDS,
-  [OBJECT_COMMAND],
+  [OBJECT_COMMAND, SWAPDB_COMMAND],
   DUMP_COMMANDS,
   TRANSACTION_COMMANDS,
   SCRIPT_COMMANDS,
+  [FUNCTION_COMMAND],
   CONNECTION_COMMANDS,
   CLUSTER_COMMANDS,
   MONITORING_COMMANDS,

@@ -48,6 +48,8 @@ const dump: Handler = ({ keyspace }, args) => {
 };
 
 function dumpOf(of: Collection | undefined, value: Uint8Array): Reply {
+  // All fields of the hash have expired.
+  if (of !== undefined && value.length === 0) return null;
   const whole = (): Buffer => (of === undefined ? encodeDump(value) : encodeCollectionDump(of, value));
   if (value.length < LARGE_BYTES) return whole();
   return { type: 'large', whole, inPieces: () => dumpInPieces(of, value) };

@@ -51,7 +51,7 @@ const CONDITIONS: ReadonlyMap<string, LifetimeCondition> = new Map([
   ['lt', 'shorter'],
 ]);
 
-function lifetimeConditions(options: readonly Buffer[]): readonly LifetimeCondition[] {
+export function lifetimeConditions(options: readonly Buffer[]): readonly LifetimeCondition[] {
   const conditions = options.map((option, i) => {
     const condition = CONDITIONS.get(word(options, i));
     if (condition === undefined) throw new CommandError(`ERR Unsupported option ${option.toString()}`);

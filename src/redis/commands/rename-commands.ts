@@ -99,7 +99,10 @@ function copy(args: readonly Buffer[]): Transfer {
 }
 
 /** Performs the transfer on the node that owns both keys. */
-function transferKey(context: CommandContext, { from, to, moves, replaces, events, toReply }: Transfer): Reply {
+function transferKey(
+  context: Pick<CommandContext, 'keyspace' | 'notify'>,
+  { from, to, moves, replaces, events, toReply }: Transfer,
+): Reply {
   const source = context.keyspace.ask({ type: 'inspect', key: from });
   if (!source.found) return toReply('missing');
   if (from.equals(to)) return toReply(replaces ? 'done' : 'occupied');
@@ -118,6 +121,14 @@ function transferKey(context: CommandContext, { from, to, moves, replaces, event
   if (moves) context.notify('g', `${events}_from`, from);
   context.notify('g', `${events}_to`, to);
   return toReply('done');
+}
+
+/** Renames a key if it exists, without the events of RENAME. */
+export function moveSilently({ keyspace }: CommandContext, from: Buffer, to: Buffer): void {
+  transferKey(
+    { keyspace, notify: () => undefined },
+    { from, to, moves: true, replaces: true, events: 'rename', toReply: () => OK },
+  );
 }
 
 /** The maximum number of attempts for a value that other clients keep changing. */

@@ -13,7 +13,17 @@ import { isStorableKey } from '../../store/request-checks.js';
 import type { Script } from '../../store/requests.js';
 import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
 import { canBeAtomic } from '../exec/atomicity.js';
-import { arg, CommandError, crossSlot, int64, NO_KEYS, word, type Command, type CommandFlag } from '../exec/command.js';
+import {
+  arg,
+  CommandError,
+  crossSlot,
+  int64,
+  integerFrom,
+  NO_KEYS,
+  word,
+  type Command,
+  type CommandFlag,
+} from '../exec/command.js';
 import { runBatched } from '../exec/command-batch.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { forEachKey } from '../exec/multi-key.js';
@@ -166,6 +176,10 @@ export async function listedEval(
   { command, args }: QueuedCommand,
   database: number,
 ): Promise<ListedCall> {
+  if (command.name.startsWith('fcall')) {
+    const { call, text } = functionCall(client, args, command.name.endsWith('_ro'));
+    return listedCall({ ...call, database }, text);
+  }
   const call = { ...callOf(client, args, command.name.endsWith('_ro')), database };
   const { texts } = client.node.scripts;
   const digest = command.name.startsWith('evalsha') ? digestOf(arg(args, 0)) : texts.add(arg(args, 0));
@@ -308,6 +322,35 @@ function evaluateKnown(isReadOnly: boolean) {
   };
 }
 
+/** Converts FCALL into a call of its library as a script. */
+function functionCall(
+  client: RedisClient,
+  args: readonly Buffer[],
+  isReadOnly: boolean,
+): { readonly call: Call; readonly text: Buffer } {
+  const found = client.node.functions.find(word(args, 0));
+  if (found === undefined) throw new CommandError('ERR Function not found');
+  integerFrom(-Infinity, arg(args, 1), 'Bad number of keys provided');
+  const readsOnly = found.flags.includes('no-writes');
+  const call = callOf(client, args, readsOnly);
+  if (isReadOnly && !readsOnly)
+    throw new CommandError('ERR Can not execute a script with write flag using *_ro command.');
+  return { call: { ...call, args: [arg(args, 0), ...call.args] }, text: found.text };
+}
+
+function callFunction(isReadOnly: boolean) {
+  return (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
+    const { call, text } = functionCall(client, args, isReadOnly);
+    return run(call, text);
+  };
+}
+
+async function show(client: RedisClient, digest: string): Promise<Reply> {
+  const text = client.node.scripts.texts.find(digest) ?? (await findElsewhere(client, digest));
+  if (text === undefined) throw new CommandError(NO_SCRIPT);
+  return text;
+}
+
 function exists(client: RedisClient, digests: readonly Buffer[]): Promise<Reply> {
   const { texts } = client.node.scripts;
   return forEachKey(digests.map(digestOf), async (digest) => {
@@ -327,6 +370,9 @@ function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
       if (fault !== undefined) throw new CommandError(fault);
       return texts.add(text);
     }
+    case 'show':
+      if (args.length !== 2) break;
+      return show(client, digestOf(arg(args, 1)));
     case 'exists':
       if (isAlone) break;
       return exists(client, args.slice(1));
@@ -381,6 +427,24 @@ const EVALS: readonly Omit<Command, 'group' | 'keys' | 'arity'>[] = [
     summary: 'Read-only EVALSHA',
     run: evaluateKnown(true),
   },
+  {
+    name: 'fcall',
+    flags: FLAGS,
+    since: '7.0.0',
+    needs: 'valkey9Commands',
+    usage: `function ${USAGE}`,
+    summary: 'Runs a function of a loaded library, like a script',
+    run: callFunction(false),
+  },
+  {
+    name: 'fcall_ro',
+    flags: READS,
+    since: '7.0.0',
+    needs: 'valkey9Commands',
+    usage: `function ${USAGE}`,
+    summary: 'Runs a function that has the flag `no-writes`',
+    run: callFunction(true),
+  },
 ];
 
 export const SCRIPT_COMMANDS: readonly Command[] = [
@@ -392,7 +456,7 @@ export const SCRIPT_COMMANDS: readonly Command[] = [
     keys: NO_KEYS,
     group: 'scripting',
     since: '2.6.0',
-    usage: 'LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL',
+    usage: 'LOAD script | SHOW sha1 | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL',
     summary: 'Manages the script cache',
     run: script,
   },

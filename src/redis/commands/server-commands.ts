@@ -177,17 +177,6 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
         return [String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)];
       },
     },
-    {
-      name: 'function',
-      arity: -2,
-      since: '7.0.0',
-      usage: 'FLUSH [ASYNC | SYNC]',
-      summary: 'Functions are not supported: FLUSH has no effect, and other subcommands are errors',
-      run: (_, args) => {
-        if (word(args, 0) === 'flush') return OK;
-        throw args.length === 0 ? syntaxError() : new CommandError('ERR functions are not supported');
-      },
-    },
   ];
   return [...introspectionCommands(table, SECTIONS), ...rows.map(serverCommand)];
 }

@@ -7,7 +7,7 @@ import { isForNoNumber } from '../../store/commands/increment.js';
 import type { Keyspace, RequestOfType } from '../../store/keyspace.js';
 import { parseDecimal } from '../../store/number-values.js';
 import { checkKey } from '../../store/request-checks.js';
-import { ALWAYS, FOREVER, type Condition, type KeyRequest, type Lifetime } from '../../store/requests.js';
+import { ALWAYS, FOREVER, type KeyRequest } from '../../store/requests.js';
 import {
   ALL_KEYS,
   arg,
@@ -16,12 +16,9 @@ import {
   type CommandFlag,
   type CommandRow,
   crossSlot,
-  endOf,
   type FastPath,
   int64,
   integer,
-  lifetimeAfter,
-  MAX_INT64,
   syntaxError,
   toCommand,
   unlessWrongType,
@@ -35,24 +32,11 @@ import { forEachKey } from '../exec/multi-key.js';
 import { runHandler } from '../exec/run-command.js';
 import { OK, releaseRedisReply, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
+import { compareAndSet, comparisonIndex } from './conditional-commands.js';
+import { lifetimeOf, NO_OPTIONS, setOptions, TIMES } from './set-options.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
-
-const TIMES = new Set(['ex', 'px', 'exat', 'pxat']);
-
-/**
- * @param option One of ex, px, exat and pxat.
- * @throws CommandError if the time is invalid.
- */
-function lifetimeOf(option: string, value: Buffer, command: string): Lifetime {
-  const given = int64(value);
-  const ms = option.startsWith('ex') ? given * 1000n : given;
-  const isAbsolute = option.endsWith('at');
-  const most = MAX_INT64 - (isAbsolute ? 0n : BigInt(Date.now()));
-  if (given <= 0n || ms > most) throw new CommandError(`ERR invalid expire time in '${command}' command`);
-  return isAbsolute ? { type: 'until', atMs: endOf(ms) } : lifetimeAfter(ms);
-}
 
 /** A large value is pinned and sent without copying. */
 const getRequest = (args: readonly Buffer[]): RequestOfType<'get'> => ({ type: 'get', key: arg(args, 0), pin: true });
@@ -68,34 +52,8 @@ function plainSet(key: Uint8Array, value: Uint8Array): Extract<KeyRequest, { typ
   return { type: 'set', key, value, lifetime: FOREVER, condition: ALWAYS, returnOld: false };
 }
 
-interface SetOptions {
-  lifetime: Lifetime;
-  condition: Condition;
-  returnOld: boolean;
-}
-
-const NO_OPTIONS: Readonly<SetOptions> = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
-
-function setOptions(args: readonly Buffer[]): SetOptions {
-  const options: SetOptions = { lifetime: FOREVER, condition: ALWAYS, returnOld: false };
-  let hasLifetime = false;
-  for (let i = 2; i < args.length; i++) {
-    const option = word(args, i);
-    const isLifetime = option === 'keepttl' || TIMES.has(option);
-    const isCondition = option === 'nx' || option === 'xx';
-    if ((isLifetime && hasLifetime) || (isCondition && options.condition !== ALWAYS)) throw syntaxError();
-    if (isLifetime) {
-      hasLifetime = true;
-      options.lifetime = option === 'keepttl' ? { type: 'keep' } : lifetimeOf(option, arg(args, ++i), 'set');
-    } else if (isCondition) options.condition = { type: option === 'nx' ? 'absent' : 'present' };
-    else if (option === 'get') options.returnOld = true;
-    else throw syntaxError();
-  }
-  return options;
-}
-
 function setRequest(args: readonly Buffer[]): RequestOfType<'set'> {
-  const { lifetime, condition, returnOld } = args.length === 2 ? NO_OPTIONS : setOptions(args);
+  const { lifetime, condition, returnOld } = args.length === 2 ? NO_OPTIONS : setOptions(args, 2, 'set');
   return { type: 'set', key: arg(args, 0), value: arg(args, 1), lifetime, condition, returnOld };
 }
 
@@ -271,6 +229,18 @@ const MSETNX: Command = toCommand('string', {
   handler: setAllWhereMissing,
 });
 
+const SET_FACTS: CommandRow = {
+  name: 'set',
+  arity: -3,
+  flags: WRITE,
+  since: '1.0.0',
+  usage:
+    'key value [NX | XX | IFEQ value | IFNE value] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+  summary: 'Sets the value of a key, and optionally its TTL',
+};
+
+const COMPARE_AND_SET = toCommand('string', { ...SET_FACTS, needs: 'valkey9Commands', handler: compareAndSet });
+
 const ROWS: readonly CommandRow[] = [
   {
     name: 'get',
@@ -284,13 +254,8 @@ const ROWS: readonly CommandRow[] = [
     fastPath: { requestOf: getRequest, replyTo: valueOf },
   },
   {
-    name: 'set',
-    arity: -3,
-    flags: WRITE,
-    since: '1.0.0',
-    usage:
-      'key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
-    summary: 'Sets the value of a key, and optionally its TTL',
+    ...SET_FACTS,
+    variantFor: (words) => (comparisonIndex(words, 3) < 0 ? undefined : COMPARE_AND_SET),
     isDirect: true,
     handler: set,
     fastPath: FAST_SET,

@@ -1,5 +1,5 @@
 /**
- * Lists the commands of Redis 7.4 that are not supported, and why. The manual and the error replies both use this list.
+ * Lists the commands of Valkey 9 and Redis 8 that are not supported, and why. The manual and the error replies both use this list.
  */
 import { COMMANDS } from './command-table.js';
 
@@ -14,16 +14,17 @@ interface Absent {
 
 const ALL: readonly Absent[] = [
   {
-    what: 'Expiry of hash fields',
-    why: 'not supported yet; a whole key can expire',
-    reason: 'hash fields cannot expire yet; set a TTL on the key',
-    names: 'HEXPIRE HEXPIREAT HEXPIRETIME HPERSIST HPEXPIRE HPEXPIREAT HPEXPIRETIME HPTTL HTTL',
+    what: 'Arrays and vector sets of Redis 8',
+    why: 'they are data types that Valkey lacks too; use a list or hash, or a vector database',
+    reason: 'arrays and vector sets are not supported',
+    names:
+      'ARCOUNT ARDEL ARDELRANGE ARGET ARGETRANGE ARGREP ARINFO ARINSERT ARLASTITEMS ARLEN ARMGET ARMSET ARNEXT AROP ARRING ARSCAN ARSEEK ARSET VADD VCARD VDIM VEMB VGETATTR VINFO VISMEMBER VLINKS VRANDMEMBER VRANGE VREM VSETATTR VSIM',
   },
   {
-    what: 'Functions',
-    why: 'use Lua scripts, which need no persistent function library',
-    reason: 'functions are not supported; use EVAL',
-    names: 'FCALL FCALL_RO',
+    what: 'Digests, bounded counters and stream additions of Redis 8.4 to 8.8',
+    why: 'only the newest Redis has them; a [script](../guides/scripting.md) can do the same',
+    reason: 'this command of Redis 8 is not supported; use a script',
+    names: 'DIGEST INCREX XCFGSET XIDMPRECORD XNACK',
   },
   {
     what: 'Replication and RDB/AOF',
@@ -38,16 +39,16 @@ const ALL: readonly Absent[] = [
     names: 'SENTINEL',
   },
   {
-    what: 'Swapping databases',
-    why: 'every key would have to be renamed; switch databases with `SELECT`',
-    reason: 'swapping databases is not supported; switch databases with SELECT',
-    names: 'SWAPDB',
+    what: 'Slot maintenance',
+    why: 'slots move by themselves, and `SCAN` at the plain port covers the whole cluster',
+    reason: 'slots are managed by the cluster; use SCAN at the plain port',
+    names: 'CLUSTERSCAN TRIMSLOTS',
   },
   {
     what: 'Debugging and administration',
     why: 'use `dcache cluster status`, `dcache cluster stop` and the [metrics](metrics.md)',
     reason: 'this administrative command is not supported; see dcache cluster --help',
-    names: 'DEBUG LOLWUT MONITOR PFSELFTEST SHUTDOWN',
+    names: 'COMMANDLOG DEBUG HOTKEYS LOLWUT MONITOR PFSELFTEST SHUTDOWN',
   },
 ];
 

@@ -15,6 +15,12 @@ import { type Field, FieldCursor } from '../../store/hashes/fields.js';
 import { copyBytes } from '../../store/segments/record.js';
 import { type Element, elementsIn, fieldsOfNew } from '../../types/elements.js';
 import { doubleText } from '../resp/doubles.js';
+import {
+  EXPIRING_HASH_TYPES,
+  EXPIRING_HASH_VERSION,
+  readExpiringHash,
+  writeExpiringHash,
+} from './dump-expiring-hashes.js';
 import { readStream, STREAM_TYPES, streamVersionOf, writeStream } from './dump-streams.js';
 import {
   badFormat,
@@ -80,7 +86,8 @@ export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Ge
   const dump =
     of === undefined ? writeString(value) : of === 'hash' ? yield* writeHash(value) : yield* writeElements(of, value);
   const end = dump.length - FOOTER_BYTES;
-  dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : VERSION, end);
+  const version = dump[0] === EXPIRING_HASH_TYPES.valkey ? EXPIRING_HASH_VERSION : VERSION;
+  dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : version, end);
   const checksum = new Crc64();
   yield* addInPieces(checksum, dump.subarray(0, end + 2));
   dump.writeBigUInt64LE(checksum.value, end + 2);
@@ -119,6 +126,8 @@ function* writeHash(fields: Uint8Array): Generator<undefined, Buffer, undefined>
   let count = 0;
   let bytes = 0;
   while (counted.next()) {
+    if (counted.expiresAtMs < Infinity)
+      return Buffer.concat([yield* writeExpiringHash(fields), new Uint8Array(FOOTER_BYTES)]);
     const [nameBytes, valueBytes] = [counted.valueStart - counted.nameStart, counted.end - counted.valueStart];
     bytes += lengthOfLength(nameBytes) + nameBytes + lengthOfLength(valueBytes) + valueBytes;
     if (++count % FIELDS_A_PIECE === 0) yield;
@@ -194,6 +203,10 @@ export function* decodeInPieces(
       return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfListpack)) };
     case TYPE['hash as ziplist']:
       return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfZiplist)) };
+    case EXPIRING_HASH_TYPES.valkey:
+    case EXPIRING_HASH_TYPES.redisTable:
+    case EXPIRING_HASH_TYPES.redisListpack:
+      return { of: 'hash', fields: yield* readExpiringHash(body, dump[0]) };
     case TYPE.set:
       return yield* collectionOf('set', yield* stringsIn(body, body.length()));
     case TYPE['set as intset']:

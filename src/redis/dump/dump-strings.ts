@@ -108,8 +108,12 @@ export class DumpReader {
     return string;
   }
 
+  get isAtEnd(): boolean {
+    return this.at === this.bytes.length;
+  }
+
   mustEnd(): void {
-    if (this.at !== this.bytes.length) throw badFormat();
+    if (!this.isAtEnd) throw badFormat();
   }
 
   take(length: number): Buffer {

@@ -54,9 +54,9 @@ const OF_KEYS: readonly CommandGroup[] = [
   'geo',
   'generic',
 ];
-const DANGEROUS: readonly string[] = ['keys', 'flushdb', 'flushall', 'restore', 'info'];
+const DANGEROUS: readonly string[] = ['keys', 'flushdb', 'flushall', 'swapdb', 'restore', 'info'];
 /** The commands whose subcommands have their own categories. */
-const CONTAINERS: readonly string[] = ['client', 'object', 'script'];
+const CONTAINERS: readonly string[] = ['client', 'function', 'object', 'script'];
 
 export function categoriesOf({ name, group, flags }: Command): readonly Category[] {
   const isOfKeys = OF_KEYS.includes(group);
@@ -76,7 +76,7 @@ const status = (text: string): Reply => ({ type: 'status', text });
  * Returns a command's key specifications. The access flags are as broad as those that Redis gives when access depends
  * on the arguments.
  */
-export function keySpecifications({ keys, findKeys, flags, group, arity }: Command): Reply {
+export function keySpecifications({ keys, findKeys, flags, group, arity, name }: Command): Reply {
   const [first, last, step] = keys;
   const access = flags.includes('readonly') ? ['RO', 'access'] : ['RW', 'access', 'update'];
   const at = (index: number): Reply => map({ type: 'index', spec: map({ index }) });
@@ -102,7 +102,10 @@ export function keySpecifications({ keys, findKeys, flags, group, arity }: Comma
     // The number of keys is behind the text of a script, another key, or how long to wait.
     const index = group === 'scripting' || first > 0 || flags.includes('blocking') ? 2 : 1;
     specifications.push(
-      specification(at(index), map({ type: 'keynum', spec: map({ keynumidx: 0, firstkey: 1, keystep: 1 }) })),
+      specification(
+        at(index),
+        map({ type: 'keynum', spec: map({ keynumidx: 0, firstkey: 1, keystep: name === 'msetex' ? 2 : 1 }) }),
+      ),
     );
   }
   return specifications;

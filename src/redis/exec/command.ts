@@ -22,6 +22,8 @@ export interface FastPath {
 }
 
 export interface Command extends CommandFacts {
+  /** Returns the command to run instead, if an option changes how it is executed. `words` include the name. */
+  readonly variantFor?: (words: readonly Buffer[]) => Command | undefined;
   /** Set for GET and SET. */
   readonly fastPath?: FastPath;
   /**

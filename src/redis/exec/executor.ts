@@ -227,7 +227,8 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   private commandOf(words: readonly Buffer[]): Command {
     const { table, isReadOnly, onWrite } = this.deps;
     const name = textOf(words[0] ?? EMPTY_BYTES);
-    const command = table.get(name) ?? table.get(name.toLowerCase());
+    const listed = table.get(name) ?? table.get(name.toLowerCase());
+    const command = listed?.variantFor?.(words) ?? listed;
     if (command === undefined) {
       const reason = unsupportedReason(name.toLowerCase());
       const suffix = reason === undefined ? '' : `: ${name.toUpperCase()}; ${reason}`;
@@ -295,6 +296,9 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     switch (name) {
       case 'select':
         return this.select(arg(args, 0));
+      case 'client|no-touch':
+        this.overlay.isNoTouch = true;
+        return OK;
       case 'ping':
         return args[0] ?? { type: 'status', text: 'PONG' };
       case 'echo':

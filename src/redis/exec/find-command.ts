@@ -57,7 +57,7 @@ export function findCommand(
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
     return new CommandError(`ERR Can't execute '${name}': only ${allowed} are allowed in this context`);
   }
-  if (fits) return command;
+  if (fits) return command.variantFor?.(args) ?? command;
   client.stats.onRejected(name);
   return new CommandError(`ERR wrong number of arguments for '${name}' command`);
 }
@@ -70,7 +70,9 @@ function runsWhileLoading({ name, flags }: Command): boolean {
   return name === 'exec' || (name !== 'ping' && flags.includes('loading'));
 }
 
-const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall flushdb move copy'.split(' '));
+const BY_CLUSTER = new Set(
+  'eval evalsha eval_ro evalsha_ro fcall fcall_ro function select exec flushall flushdb move copy'.split(' '),
+);
 
 /**
  * Returns whether the command depends on the cluster version or the users, which a node that has just started does not
@@ -78,8 +80,7 @@ const BY_CLUSTER = new Set('eval evalsha eval_ro evalsha_ro select exec flushall
  * leave a job half done. A command also waits for the feature that it needs.
  */
 export function comesTooEarly({ authContext, node }: RedisClient, { name, needs }: Command): boolean {
-  if (needs !== undefined) return !authContext.mustWait && !node.service.features[needs];
-  return authContext.mustWait && BY_CLUSTER.has(name);
+  return authContext.mustWait ? BY_CLUSTER.has(name) : needs !== undefined && !node.service.features[needs];
 }
 
 /**
@@ -93,6 +94,7 @@ export async function onceCaughtUp(
 ): Promise<Reply> {
   const { service } = client.node;
   if (needs !== undefined) {
+    await service.access.untilKnown();
     await service.untilFeature(needs);
     if (!service.features[needs]) throw missingCommandError(needs, name);
     return run();

@@ -29,7 +29,7 @@ const NOTHING_DONE: Reply = { type: 'no-array' };
 /** Returns whether the command makes no request to the store. */
 const isOfConnection = ({ command: { group, name } }: QueuedCommand): boolean =>
   group === 'connection' || group === 'pubsub' || ['unwatch', 'wait', 'waitaof'].includes(name);
-const isEval = ({ command }: QueuedCommand): boolean => command.name.startsWith('eval');
+const isEval = ({ command }: QueuedCommand): boolean => /^(?:eval|fcall)/.test(command.name);
 const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
 /** Returns whether the command must neither overtake nor be overtaken by any other. */
 const isBarrier = (queued: QueuedCommand | undefined): boolean =>

@@ -1,10 +1,15 @@
 /** Holds a node's scripting state, shared by all its Redis clients. */
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { COMMANDS } from '../commands/command-table.js';
+import { SWAP_KEYS } from '../commands/swap-databases.js';
+import { NO_TOUCH } from '../exec/untouched-read.js';
 import { PlainScripts } from './plain-scripts.js';
 import type { ScriptLog } from './redis-library.js';
 import { ScriptRunner } from './script-runner.js';
 import { ScriptTexts } from './script-texts.js';
+
+/** The commands of clients, and those that only nodes send to each other. */
+const EXECUTED = new Map([...COMMANDS, ...[NO_TOUCH, SWAP_KEYS].map((command) => [command.name, command] as const)]);
 
 export class NodeScripts {
   readonly texts = new ScriptTexts();
@@ -17,7 +22,7 @@ export class NodeScripts {
   findElsewhere: (digest: string) => Promise<Uint8Array | undefined> = () => Promise.resolve(undefined);
 
   constructor(log: ScriptLog, watch?: KeyWatch) {
-    this.engine = new ScriptRunner(COMMANDS, log);
+    this.engine = new ScriptRunner(EXECUTED, log);
     this.engine.watch = watch;
   }
 }

@@ -7,11 +7,11 @@ import type { Command } from '../exec/command.js';
 import { textOf } from './program.js';
 
 /**
- * Matches every occurrence of `redis`, along with the command and the following character if its first argument is a
+ * Matches every occurrence of `redis` or `server`, along with the command and the following character if its first argument is a
  * declared key.
  */
 const USE =
-  /\bredis\b(?:\s*\.\s*(?:p?call\s*\(\s*(['"])(\w+)\1\s*,\s*KEYS\s*\[\s*\d+\s*\]\s*([,)])|(?:status|error)_reply\b|sha1hex\b|log\b|LOG_))?/g;
+  /\b(?:redis|server)\b(?:\s*\.\s*(?:p?call\s*\(\s*(['"])(\w+)\1\s*,\s*KEYS\s*\[\s*\d+\s*\]\s*([,)])|(?:status|error)_reply\b|sha1hex\b|log\b|LOG_))?/g;
 /** Matches the ways in which a script can reach `redis` without naming it. */
 const DETOURS = /\b(?:_G|load\w*|[gs]etfenv)\b/;
 
@@ -37,7 +37,7 @@ export class PlainScripts {
   private isPlain(text: string): boolean {
     if (DETOURS.test(text)) return false;
     for (const [use, , name, end] of text.matchAll(USE)) {
-      if (use === 'redis') return false;
+      if (use === 'redis' || use === 'server') return false;
       if (name === undefined) continue;
       const command = this.table.get(name.toLowerCase());
       if (command === undefined || mayUseUnlistedKeys(command)) return false;

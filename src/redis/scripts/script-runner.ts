@@ -41,8 +41,9 @@ import { type ListRun, runCommands, runCommandsTimeSliced } from '../exec/comman
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
 import { Executor } from '../exec/executor.js';
 import { executeLone, LoneCommand, loneCommandIn } from '../exec/lone-command.js';
+import { registerFunctions } from '../functions/registration.js';
 import { isLarge, type Reply } from '../resp/replies.js';
-import { CompiledScripts, digestOf } from './compiled-scripts.js';
+import { type Compiled, CompiledScripts, digestOf } from './compiled-scripts.js';
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
 import { MemoryClaim } from './memory-claim.js';
@@ -61,6 +62,7 @@ import {
 import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
+import { LIBRARY_SHEBANG } from './shebang.js';
 
 /** The number of bytes that commands process per interpreter step. */
 const BYTES_A_STEP = 128;
@@ -133,7 +135,8 @@ export class ScriptRunner implements ScriptEngine {
       if (this.host === undefined) throw machine.error('no script is running');
       return this.host;
     });
-    this.interpreter.setGlobal('redis', library(machine, functions, REDIS_CONSTANTS));
+    const api = library(machine, functions, REDIS_CONSTANTS);
+    for (const name of ['redis', 'server']) this.interpreter.setGlobal(name, api);
   }
 
   begin(
@@ -285,8 +288,8 @@ export class ScriptRunner implements ScriptEngine {
       }
       const source = textOf(decoded.text);
       try {
-        const { run, host } = this.prepare(decoded, source, readsOnly, keys, published);
-        const turns = this.interpreter.runTimeSliced(run, this.boundsWith(this.bounds.steps), STEPS_A_TURN);
+        const { run, host, parameters } = this.prepare(decoded, source, readsOnly, keys, published);
+        const turns = this.interpreter.runTimeSliced(run, this.boundsWith(this.bounds.steps), STEPS_A_TURN, parameters);
         let turn = turns.next();
         for (; turn.done !== true; turn = turns.next()) {
           [steps, bytes] = [steps - turn.value.steps, bytes - turn.value.bytes];
@@ -435,10 +438,10 @@ export class ScriptRunner implements ScriptEngine {
   ): string {
     const { interpreter } = this;
     try {
-      const { run, host } = this.prepare(program, source, readsOnly, keys, messages);
+      const { run, host, parameters } = this.prepare(program, source, readsOnly, keys, messages);
       try {
         return luaReply(
-          interpreter.run(run, this.boundsWith(this.left.steps)),
+          interpreter.run(run, this.boundsWith(this.left.steps), parameters),
           program.protocol,
           host.protocol,
           LIMITS.maxTransactionBytes + this.largeBytes,
@@ -461,9 +464,12 @@ export class ScriptRunner implements ScriptEngine {
     readsOnly: boolean,
     keys: readonly KeyRequest[],
     messages: PublishedMessage[],
-  ): { readonly run: LuaFunction; readonly host: ScriptHost } {
+  ): { readonly run: LuaFunction; readonly host: ScriptHost; readonly parameters: readonly Value[] } {
     const { table, overlay, nowMs, interpreter, isHere, events } = this;
-    const { run, flags } = this.compiled.get(source);
+    const isFunction = source.startsWith(LIBRARY_SHEBANG);
+    const { run, flags } = isFunction
+      ? this.functionOf(source, textOf(args[0] ?? EMPTY_BYTES))
+      : this.compiled.get(source);
     const declaredKeys = keys.slice(0, scope?.declared);
     const executor = new Executor({
       table,
@@ -516,9 +522,18 @@ export class ScriptRunner implements ScriptEngine {
     };
     const names = declaredKeys.map(({ key }) => textOf(nameOf(key)));
     for (const { place, name: unstorable } of scope?.unstorable ?? []) names.splice(place, 0, textOf(unstorable));
-    interpreter.setGlobal('KEYS', new LuaTable(names));
-    interpreter.setGlobal('ARGV', new LuaTable(args.map(textOf)));
-    return { run, host: this.host };
+    const tables = [new LuaTable(names), new LuaTable((isFunction ? args.slice(1) : args).map(textOf))];
+    interpreter.setGlobal('KEYS', isFunction ? undefined : tables[0]);
+    interpreter.setGlobal('ARGV', isFunction ? undefined : tables[1]);
+    return { run, host: this.host, parameters: isFunction ? tables : [] };
+  }
+
+  private functionOf(source: string, name: string): Compiled {
+    const { interpreter, bounds } = this;
+    const found = registerFunctions(interpreter, this.compiled.get(source).run, bounds).get(name.toLowerCase());
+    this.left.steps -= bounds.steps - interpreter.machine.stepsLeft;
+    if (found === undefined) throw new CommandError('ERR Function not found');
+    return { run: found.callback, flags: found.flags };
   }
 
   /**

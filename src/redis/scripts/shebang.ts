@@ -2,14 +2,23 @@
 import { CommandError } from '../exec/command.js';
 
 /** The flags that Redis accepts. Only `no-writes` and `allow-oom` have an effect here. */
-const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
+export const SCRIPT_FLAGS: ReadonlySet<string> = new Set([
+  'no-writes',
+  'allow-oom',
+  'allow-stale',
+  'no-cluster',
+  'allow-cross-slot-keys',
+]);
+
+/** The first line of a function library that is sent as a script (functions/function-libraries.ts). */
+export const LIBRARY_SHEBANG = '#!library\n';
 
 /**
  * Returns a script's flags, or undefined if it has no shebang.
  * @throws CommandError if the shebang is invalid.
  */
 export function shebangFlags(text: string): readonly string[] | undefined {
-  if (!text.startsWith('#!')) return undefined;
+  if (!text.startsWith('#!') || text.startsWith(LIBRARY_SHEBANG)) return undefined;
   const [line = ''] = text.split('\n', 1);
   if (line === text) throw new CommandError('ERR Invalid script shebang');
   const [engine, ...options] = line.trim().split(/ +/);
@@ -24,7 +33,7 @@ export function shebangFlags(text: string): readonly string[] | undefined {
         .filter((flag) => flag !== ''),
     );
   }
-  const unknown = flags.find((flag) => !FLAGS.has(flag));
+  const unknown = flags.find((flag) => !SCRIPT_FLAGS.has(flag));
   if (unknown !== undefined) throw new CommandError(`ERR Unexpected flag in script shebang: ${unknown}`);
   return flags;
 }

@@ -15,9 +15,11 @@ import type { ScriptEngine } from '../../store/scripts.js';
 import type { Tunings } from '../commands/tunings.js';
 import type { CommandFacts } from '../exec/command-facts.js';
 import { OrderedRequests } from '../exec/ordered-requests.js';
+import type { Libraries } from '../functions/library.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import type { WatchedKey } from '../scripts/program.js';
 import type { ScriptTexts } from '../scripts/script-texts.js';
+import type { ClientPause } from './client-pause.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 
@@ -69,6 +71,8 @@ export interface RedisNode {
      */
     readonly findElsewhere: (digest: string) => Promise<Uint8Array | undefined>;
   };
+  readonly functions: Libraries;
+  readonly pause: ClientPause;
   readonly pubSub: PubSub;
   /** The source of messages for `SUBSCRIBE` on this port. */
   readonly broker: Broker;
@@ -113,6 +117,10 @@ export class RedisClient {
   name = '';
   library = '';
   libraryVersion = '';
+  /** The letters of what the client has announced with CLIENT CAPA. */
+  capabilities = '';
+  /** Whether the client's reads do not count as uses for eviction. */
+  isNoTouch = false;
   lastCommand = 'NULL';
   /** When the last command was received. */
   askedAtMs = performance.now();
@@ -234,6 +242,7 @@ export class RedisClient {
     this.transaction = undefined;
     this.watched = [];
     this.silentCommands = 0;
+    this.isNoTouch = false;
     this.stopTracking();
     this.subscriptions?.removeAll();
   }

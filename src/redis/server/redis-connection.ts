@@ -11,7 +11,7 @@ import { copyInto } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { readSocket, type SocketReader } from '../../net/socket-reads.js';
 import { enqueue } from '../commands/transaction-commands.js';
 import { type Command, CommandError, mustBeBarrier } from '../exec/command.js';
@@ -19,6 +19,7 @@ import { comesTooEarly, findCommand, onceCaughtUp } from '../exec/find-command.j
 import { inDatabase, inDatabasePaced } from '../exec/key-arguments.js';
 import { Pace } from '../exec/pacing.js';
 import { runCommand, startCommand } from '../exec/run-command.js';
+import { tryReadUntouched } from '../exec/untouched-read.js';
 import { failureReply, isClusterFailure } from '../resp/error-replies.js';
 import { isLongList, writtenInPieces } from '../resp/large-replies.js';
 import {
@@ -340,15 +341,16 @@ export class RedisConnection implements Holder, SocketReader {
     if (command instanceof CommandError) return this.tell(this.refuse(command));
     const place = new ReplySlot(this, command, this.client.protocol, this.batch);
     this.places.push(place);
-    place.isBarrier = mustBeBarrier(command, args) || comesTooEarly(this.client, command);
+    const isPaused = this.isPaused(command, args);
+    place.isBarrier = isPaused || mustBeBarrier(command, args) || comesTooEarly(this.client, command);
     if (place.isBarrier) this.isHeld = true;
     this.unanswered++;
     place.batch.unanswered++;
     this.shared.inProgress++;
     const { database } = this.client.transaction ?? this.client;
     const reply =
-      args.length > ITEMS_A_PIECE
-        ? this.runLong(place, command, inDatabasePaced(database, command, args.slice(1)))
+      isPaused || args.length > ITEMS_A_PIECE
+        ? this.runLater(place, command, args, database)
         : this.runOrQueue(
             place,
             command,
@@ -419,13 +421,33 @@ export class RedisConnection implements Holder, SocketReader {
     return errorReply(error.message);
   }
 
-  /** Runs a command with very many arguments as a barrier. */
-  private async runLong(
+  /** @param words The command's name and arguments. */
+  private isPaused(command: Command, words: readonly Buffer[]): boolean {
+    const { node, transaction } = this.client;
+    if (node.pause.mode === undefined || node.serverMode === 'sentinel') return false;
+    return node.pause.holds({ command, args: words.slice(1) }, transaction?.queued);
+  }
+
+  /** Runs a command that is paused or has very many arguments, as a barrier. */
+  private async runLater(
     place: ReplySlot,
     command: Command,
-    words: Paced<readonly Buffer[]>,
+    words: readonly Buffer[],
+    database: number,
   ): Promise<Reply | undefined> {
-    return this.runOrQueue(place, command, await new Pace().through(words));
+    while (this.isPaused(command, words)) {
+      // Paused commands must leave capacity for the one that ends the pause.
+      this.shared.inProgress--;
+      this.shared.onAnswered();
+      await this.client.node.pause.untilChanged();
+      this.shared.inProgress++;
+      if (this.socket.destroyed) return HUNG_UP;
+    }
+    return this.runOrQueue(
+      place,
+      command,
+      await new Pace().through(inDatabasePaced(database, command, words.slice(1))),
+    );
   }
 
   /** Returns undefined if the reply will be delivered to the slot. */
@@ -436,6 +458,8 @@ export class RedisConnection implements Holder, SocketReader {
       return enqueue(node, transaction, { command, args });
     if (comesTooEarly(this.client, command)) return onceCaughtUp(this.client, command, () => this.run(command, args));
     try {
+      const untouched = this.client.isNoTouch ? tryReadUntouched(this.client, command, args) : undefined;
+      if (untouched !== undefined) return untouched;
       const request = command.fastPath?.requestOf(args);
       if (request !== undefined && requests.tryAskPlain(request, place)) return undefined;
       return startCommand(this.client, command, args, place);

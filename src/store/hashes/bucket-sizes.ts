@@ -5,6 +5,7 @@
  */
 import type { SegmentLayout } from '../segments/layout.js';
 import { type BucketTables, PAGE_SPREAD } from './bucket-tables.js';
+import type { SweepSchedule } from './field-expiry.js';
 
 /** The maximum number of large buckets that one field accounts for. */
 const MOST_BUCKETS = 8;
@@ -32,9 +33,13 @@ export interface HashCounts extends BucketTables {
   readonly overflowBytes: number;
   /** The position from which the next overflow records are numbered. */
   readonly nextOverflow: number;
+  /** Set for a hash that may have expiring fields. */
+  readonly sweep?: SweepSchedule | undefined;
 }
 
 export interface BucketRules {
+  /** The wall-clock time by which fields expire. */
+  readonly nowMs: number;
   /** The target size of a bucket of large fields, and of every bucket before cluster version 8. */
   readonly largeBytes: number;
   /** The target size of a bucket of small fields, or undefined before cluster version 8. */

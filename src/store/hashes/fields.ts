@@ -1,27 +1,34 @@
 /**
  * This module encodes the fields of a hash in insertion order:
  *
- *   fields := (length of the name(varint) length of the value(varint) name value)*
+ *   fields := (length of the name(varint) length of the value(varint) name value [expiry])*
+ *   expiry := 0x80 0x80 0x00 0x06 ms since 1970(6 bytes)          from cluster version 9 on; no length begins like this
  *
  * The concatenation of such encodings is again a valid one. The bytes are trusted, because only this file writes them.
  */
-import { ByteSlab } from '../../base/bytes.js';
-import { copyBytes, varintBytes, writeVarint } from '../segments/record.js';
+import { ByteSlab, EMPTY_BYTES } from '../../base/bytes.js';
+import { copyBytes, read48, varintBytes, write48, writeVarint } from '../segments/record.js';
 
 export interface Field {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
+  /** When the field of a hash expires, in ms since 1970 (field-expiry.ts). */
+  readonly expiresAtMs?: number | undefined;
 }
+
+const EXPIRY_MARK = Uint8Array.of(0x80, 0x80, 0, 6);
+export const EXPIRY_BYTES = EXPIRY_MARK.length + 6;
 
 /** The allocator for changed buckets, which are soon written and dropped. */
 const SLAB = new ByteSlab();
 
 /** Iterates over encoded fields. */
 export class FieldCursor {
-  /** The offsets of the current field's start, name, value and end. */
+  /** The offsets of the current field's start, name, value, expiry and end. */
   start = 0;
   nameStart = 0;
   valueStart = 0;
+  valueEnd = 0;
   end = 0;
   private readonly bytes: Uint8Array;
 
@@ -49,7 +56,9 @@ export class FieldCursor {
     }
     this.nameStart = at;
     this.valueStart = at + nameBytes;
-    this.end = this.valueStart + valueBytes;
+    at = this.valueEnd = this.valueStart + valueBytes;
+    const expires = at < bytes.length && bytes[at] === 0x80 && bytes[at + 1] === 0x80 && bytes[at + 2] === 0;
+    this.end = expires ? at + EXPIRY_BYTES : at;
     return true;
   }
 
@@ -66,7 +75,18 @@ export class FieldCursor {
 
   /** A view of the current field's value. */
   get value(): Uint8Array {
-    return this.bytes.subarray(this.valueStart, this.end);
+    return this.bytes.subarray(this.valueStart, this.valueEnd);
+  }
+
+  /** The current field's expiry time, or Infinity. */
+  get expiresAtMs(): number {
+    return this.end === this.valueEnd ? Infinity : read48(this.bytes, this.valueEnd + EXPIRY_MARK.length);
+  }
+
+  /** The current field, as views. */
+  get field(): Field {
+    const { name, value, expiresAtMs } = this;
+    return expiresAtMs === Infinity ? { name, value } : { name, value, expiresAtMs };
   }
 
   get sizeBytes(): number {
@@ -86,16 +106,32 @@ export class FieldCursor {
   }
 }
 
-export function fieldBytes({ name, value }: Field): number {
-  return varintBytes(name.length) + varintBytes(value.length) + name.length + value.length;
+export function fieldBytes({ name, value, expiresAtMs }: Field): number {
+  const expiryBytes = expiresAtMs === undefined ? 0 : EXPIRY_BYTES;
+  return varintBytes(name.length) + varintBytes(value.length) + name.length + value.length + expiryBytes;
 }
 
 /** @returns The offset at which the field ends. */
-export function writeField(target: Uint8Array, at: number, { name, value }: Field): number {
+export function writeField(target: Uint8Array, at: number, { name, value, expiresAtMs }: Field): number {
   const nameStart = writeVarint(target, writeVarint(target, at, name.length), value.length);
   copyBytes(name, target, nameStart);
   copyBytes(value, target, nameStart + name.length);
-  return nameStart + name.length + value.length;
+  const end = nameStart + name.length + value.length;
+  if (expiresAtMs === undefined) return end;
+  target.set(encodeExpiry(expiresAtMs), end);
+  return end + EXPIRY_BYTES;
+}
+
+export function encodeExpiry(expiresAtMs: number | undefined): Uint8Array {
+  if (expiresAtMs === undefined) return EMPTY_BYTES;
+  const bytes = new Uint8Array(EXPIRY_BYTES);
+  bytes.set(EXPIRY_MARK);
+  write48(bytes, EXPIRY_MARK.length, expiresAtMs);
+  return bytes;
+}
+
+export function hasExpiry({ expiresAtMs }: Field): boolean {
+  return expiresAtMs !== undefined;
 }
 
 export function encodeFields(fields: readonly Field[]): Uint8Array {
@@ -109,14 +145,14 @@ export function encodeFields(fields: readonly Field[]): Uint8Array {
 export function fieldsIn(bytes: Uint8Array): Field[] {
   const cursor = new FieldCursor(bytes);
   const fields: Field[] = [];
-  while (cursor.next()) fields.push({ name: cursor.name, value: cursor.value });
+  while (cursor.next()) fields.push(cursor.field);
   return fields;
 }
 
 /** Like `fieldsIn`, but decodes lazily. */
 export function* eachFieldIn(bytes: Uint8Array): Generator<Field> {
   const cursor = new FieldCursor(bytes);
-  while (cursor.next()) yield { name: cursor.name, value: cursor.value };
+  while (cursor.next()) yield cursor.field;
 }
 
 /**

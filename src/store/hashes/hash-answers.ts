@@ -3,6 +3,7 @@
  * however large it is:
  *
  *   fields := (0(1 byte) | length + 1(varint) value)*      in the order of the requested names; 0: there is no such field
+ *             [(expiry time | 0)(varint)*]                  for a hash that may have expiring fields
  *   all    := fields, as encoded by fields.ts
  *   any    := kind(1 byte) (all | the value of a string)     0: a string; else one more than the number of its kind (collection.ts)
  *   page   := from(varint) fields                           where the next page begins; 0: this is the last one
@@ -24,6 +25,7 @@ import {
   ROOT_FIELD,
 } from './bucket-tables.js';
 import { scanPositionOf, SCAN_END, type Stretch, stretchAt } from './buckets.js';
+import { unexpired } from './field-expiry.js';
 import { type Field, FieldCursor, fieldsIn } from './fields.js';
 import { type BucketSource, BucketMissing } from './hash-draft.js';
 import { stubAt, stubsIn, tagAt } from './overflow.js';
@@ -46,7 +48,15 @@ export function lengthOf(value: StoredValue): number {
   return value instanceof Uint8Array ? value.length : value.reduce((sum, { length }) => sum + length, 0);
 }
 
-export function encodeValues(values: readonly (StoredValue | undefined)[]): Uint8Array {
+export function encodeValues(
+  values: readonly (StoredValue | undefined)[],
+  expiryTimes?: readonly (number | undefined)[],
+): Uint8Array {
+  if (expiryTimes !== undefined) {
+    const writer = new ByteWriter().raw(encodeValues(values));
+    for (const atMs of expiryTimes) writer.varint(atMs === Infinity ? 0 : (atMs ?? 0));
+    return writer.written();
+  }
   let bytes = 0;
   for (const value of values) bytes += value === undefined ? 1 : varintBytes(lengthOf(value) + 1) + lengthOf(value);
   const answer = SLAB.take(bytes);
@@ -57,6 +67,20 @@ export function encodeValues(values: readonly (StoredValue | undefined)[]): Uint
     else if (value !== undefined) for (const part of value) at = writePart(answer, at, part);
   }
   return answer;
+}
+
+/** Encodes a reply to a query for these fields. */
+export function encodeNamedFields(
+  fields: readonly (
+    | { readonly value: Uint8Array | undefined; readonly expiresAtMs?: number | undefined }
+    | undefined
+  )[],
+): Uint8Array {
+  const expires = fields.some((field) => field?.expiresAtMs !== undefined);
+  return encodeValues(
+    fields.map((field) => field?.value),
+    expires ? fields.map((field) => field?.expiresAtMs) : undefined,
+  );
 }
 
 function writePart(answer: Uint8Array, at: number, part: Uint8Array): number {
@@ -120,9 +144,23 @@ export function anyIn(answer: Uint8Array): { readonly of: Collection | undefined
  * @param answer The reply, or null if the key does not exist.
  */
 export function valuesIn(answer: Uint8Array | null, names: number): readonly (Uint8Array | null)[] {
+  return readValues(answer && new ByteReader(answer), names);
+}
+
+/** Works like `valuesIn`, and includes the expiry times. */
+export function namedFieldsIn(answer: Uint8Array | null, names: readonly Uint8Array[]): readonly (Field | undefined)[] {
+  const reader = answer && new ByteReader(answer);
+  const values = readValues(reader, names.length);
+  return names.map((name, i) => {
+    const value = values[i];
+    const expiresAtMs = reader !== null && reader.remaining > 0 ? reader.varint() || undefined : undefined;
+    return value ? { name, value, expiresAtMs } : undefined;
+  });
+}
+
+function readValues(reader: ByteReader | null, names: number): readonly (Uint8Array | null)[] {
   const values = new Array<Uint8Array | null>(names).fill(null);
-  if (answer === null) return values;
-  const reader = new ByteReader(answer);
+  if (reader === null) return values;
   for (let i = 0; i < names; i++) {
     const more = reader.varint();
     if (more > 0) values[i] = reader.raw(more - 1);
@@ -144,7 +182,13 @@ function stretchesAt({ buckets, pageBuckets }: BucketSource, position: number): 
  *   so it is on the last page even if the collection has become one record.
  * @throws BucketMissing
  */
-export function encodePage(hash: BucketSource, from: number, limit: number, isSortedSet: boolean): Uint8Array {
+export function encodePage(
+  hash: BucketSource,
+  from: number,
+  limit: number,
+  isSortedSet: boolean,
+  nowMs = 0,
+): Uint8Array {
   const parts: Uint8Array[] = [];
   let [position, count, bytes] = [from, 0, 0];
   while (position < SCAN_END && count < limit && bytes < LIMITS.maxScanPageBytes) {
@@ -156,7 +200,8 @@ export function encodePage(hash: BucketSource, from: number, limit: number, isSo
     count += step.count;
     position = step.next;
   }
-  return concatBytes([pageOf(position >= SCAN_END ? 0 : position, EMPTY_BYTES), ...parts]);
+  const kept = hash.sweep === undefined ? parts : [unexpired(concatBytes(parts), nowMs)];
+  return concatBytes([pageOf(position >= SCAN_END ? 0 : position, EMPTY_BYTES), ...kept]);
 }
 
 /**

@@ -28,8 +28,9 @@ import {
   pageTagOf,
   ROOT_BUCKET,
 } from './bucket-tables.js';
-import { bucketOf, parentOf } from './buckets.js';
-import { type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
+import { bucketOf, parentOf, SCAN_END, stretchAt } from './buckets.js';
+import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule, unexpired } from './field-expiry.js';
+import { encodeExpiry, type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
 import {
   cutField,
   encodeStub,
@@ -39,6 +40,7 @@ import {
   overflowNumber,
   type OverflowSource,
   type Stub,
+  stubAt,
   stubFor,
   tagAt,
 } from './overflow.js';
@@ -57,6 +59,9 @@ export interface BucketSource extends HashCounts, OverflowSource {
 export class BucketMissing extends Error {}
 
 const SLAB = new ByteSlab();
+/** The bytes of fields that one step of a sweep examines, and the overhead counted for each bucket. */
+const SWEEP_STEP_BYTES = 32 * 1024;
+const SWEEP_BUCKET_BYTES = 64;
 
 export class HashDraft implements HashCounts, OverflowSource {
   buckets: number;
@@ -68,6 +73,7 @@ export class HashDraft implements HashCounts, OverflowSource {
   pageWeight: number;
   overflowBytes: number;
   nextOverflow: number;
+  sweep: SweepSchedule | undefined;
   /** The values of the overflow records to write, by the `first` of their stub. Callers only read it. */
   addedOverflow: Map<number, readonly Uint8Array[]> | undefined;
   /** The stubs whose stored records are to be removed. Callers only read it. */
@@ -99,6 +105,7 @@ export class HashDraft implements HashCounts, OverflowSource {
     this.pageWeight = source.pageWeight;
     this.overflowBytes = source.overflowBytes;
     this.nextOverflow = source.nextOverflow;
+    this.sweep = source.sweep;
     this.stepsLeft = steps;
   }
 
@@ -135,10 +142,64 @@ export class HashDraft implements HashCounts, OverflowSource {
 
   /** Returns a field's value, which is borrowed, or undefined if there is no such field. */
   get(name: Uint8Array): Uint8Array | undefined {
+    if (this.hasExpired(name)) return undefined;
     const paged = pagedBucketOf(this, name);
     const value = paged === undefined ? undefined : this.valueAt(paged, name);
     if (value !== undefined || (paged !== undefined && !this.isMixed)) return value;
     return this.valueAt(hashedBucketOf(this, this.source, name), name);
+  }
+
+  expiryOf(name: Uint8Array): number | undefined {
+    if (this.sweep === undefined) return undefined;
+    const expiresAtMs = expiryIn(this.fieldsOf(hashedBucketOf(this, this.source, name)), name, this);
+    return expiresAtMs === Infinity ? undefined : expiresAtMs;
+  }
+
+  private hasExpired(name: Uint8Array): boolean {
+    return (this.expiryOf(name) ?? Infinity) <= this.rules.nowMs;
+  }
+
+  /** Continues a sweep that is due, and returns the number of fields removed. */
+  sweepStep(): number {
+    const { sweep, fieldCount } = this;
+    const { nowMs } = this.rules;
+    if (sweep === undefined || sweep.dueMs > nowMs) return 0;
+    let { position, soonestMs } = sweep;
+    for (let bytes = 0; position < SCAN_END && bytes < SWEEP_STEP_BYTES;) {
+      const { bucket, end } = stretchAt(position, this.buckets);
+      const isFirst = position === sweep.position;
+      const fields = this.ifAvailable(bucket);
+      const kept = fields && this.tryRemoveExpired(bucket, fields);
+      if (kept === undefined && isFirst) throw new BucketMissing();
+      if (fields === undefined || kept === undefined) break;
+      // The head is written only together with a bucket.
+      if (isFirst || kept !== fields) this.put(bucket, copyBytes(kept));
+      soonestMs = Math.min(soonestMs, soonestExpiryIn(kept));
+      bytes += fields.length + SWEEP_BUCKET_BYTES + (this.removedOverflow === undefined ? 0 : SWEEP_STEP_BYTES / 8);
+      position = end;
+    }
+    this.adaptFieldTable();
+    if (position < SCAN_END) this.sweep = { dueMs: sweep.dueMs, position, soonestMs };
+    else
+      this.sweep =
+        soonestMs === Infinity ? undefined : scheduleWith(undefined, Math.max(soonestMs, nowMs), this.buckets);
+    return fieldCount - this.fieldCount;
+  }
+
+  /** Returns the fields that stay, or undefined if the overflow records of an expired one are not available. */
+  private tryRemoveExpired(bucket: number, fields: Uint8Array): Uint8Array | undefined {
+    const { nowMs } = this.rules;
+    const stubs: Stub[] = [];
+    const sizes: number[] = [];
+    for (const cursor = new FieldCursor(fields); cursor.next();) {
+      if (cursor.expiresAtMs > nowMs) continue;
+      if (cursor.isStub) stubs.push(stubAt(cursor));
+      else sizes.push(cursor.sizeBytes);
+    }
+    if (stubs.some((stub) => this.piecesOf(stub) === undefined)) return undefined;
+    for (const stub of stubs) this.dropOverflow(bucket, stub);
+    for (const sizeBytes of sizes) this.count(bucket, -1, sizeBytes);
+    return unexpired(fields, nowMs);
   }
 
   private valueAt(bucket: number, name: Uint8Array): Uint8Array | undefined {
@@ -162,7 +223,9 @@ export class HashDraft implements HashCounts, OverflowSource {
     // Paging moves fields, and must begin while none of them is a stub.
     if (this.rules.hasPages && this.pageBuckets === 0 && fieldBytes(field) > this.rules.overflowAboveBytes)
       this.beginPaging();
-    const isNew = !this.replace(field.name, field);
+    const hadExpired = this.hasExpired(field.name);
+    const isNew = !this.replace(field.name, field) || hadExpired;
+    if (field.expiresAtMs !== undefined) this.sweep = scheduleWith(this.sweep, field.expiresAtMs, this.buckets);
     if (this.rules.hasPages && this.pageBuckets === 0 && needsPaging(this, this.rules) && this.mayAddBuckets)
       this.beginPaging();
     this.adaptFieldTable();
@@ -171,7 +234,7 @@ export class HashDraft implements HashCounts, OverflowSource {
 
   /** Deletes a field. Returns false if it did not exist. */
   delete(name: Uint8Array): boolean {
-    if (!this.replace(name, undefined)) return false;
+    if (this.hasExpired(name) || !this.replace(name, undefined)) return false;
     this.adaptFieldTable();
     if (this.pageBuckets > 0 && fitsOneRecord(this, this.rules)) this.maybeEndPaging();
     return true;
@@ -214,11 +277,14 @@ export class HashDraft implements HashCounts, OverflowSource {
   /** Returns false if the field has no stub. Otherwise the cursor is left at the stub, which the caller removes. */
   private removeOverflow(bucket: number, cursor: FieldCursor, name: Uint8Array): boolean {
     const stub = this.findStub(cursor, name)?.stub;
-    if (stub === undefined) return false;
+    if (stub !== undefined) this.dropOverflow(bucket, stub);
+    return stub !== undefined;
+  }
+
+  private dropOverflow(bucket: number, stub: Stub): void {
     this.count(bucket, -1, stub.sizeBytes);
     this.overflowBytes -= stub.sizeBytes;
     if (this.addedOverflow?.delete(stub.first) !== true) (this.removedOverflow ??= []).push(stub);
-    return true;
   }
 
   /** Returns the encoded stub. */
@@ -234,7 +300,7 @@ export class HashDraft implements HashCounts, OverflowSource {
     this.overflowBytes += stub.sizeBytes;
     this.touchedOverflowBytes += stub.sizeBytes;
     this.touchedOverflowRecords += pieces.length;
-    return encodeStub(stub);
+    return concatBytes([encodeStub(stub), encodeExpiry(field.expiresAtMs)]);
   }
 
   private put(bucket: number, fields: Uint8Array): void {

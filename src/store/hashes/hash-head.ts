@@ -3,18 +3,20 @@
  * large value (fragments.ts), with the number of all buckets in place of the number of fragments, and continues with
  * varints:
  *
- *   head   := fields weight stored bytes (bucket records)* [overflow] [paging] [0 0 home]
+ *   head   := fields weight stored bytes (bucket records)* [overflow] [sweep] [paging] [0 0 home]
  *   paging := page buckets 0 (2 * page weight + is mixed) (0 | length + 1 root bucket)      from cluster version 8 on
  *   overflow := 0 1 overflow bytes next position                                         from cluster version 9 on
+ *   sweep  := 1 1 due time position (soonest expiry | 0)                                 from cluster version 9 on
  *
  * bucket-records.ts describes how the bucket records are found.
  */
-import { ByteReader } from '../../base/byte-reader.js';
+import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES } from '../segments/fragments.js';
-import type { RecordView } from '../segments/record.js';
+import { RECORD_HASH, type RecordView } from '../segments/record.js';
 import type { HashCounts } from './bucket-sizes.js';
 import { bucketCount } from './bucket-tables.js';
+import { soonestExpiryIn, type SweepSchedule } from './field-expiry.js';
 
 export interface HashHead extends HashCounts {
   /** The version of the bucket records. */
@@ -43,6 +45,11 @@ export function encodeHashHead(head: HashHead): Uint8Array {
   writer.varint(fieldCount).varint(weight).varint(storedBytes);
   if (pieces.size > 0) for (const [bucket, records] of pieces) writer.varint(bucket).varint(records);
   if (head.overflowBytes > 0) writer.varint(0).varint(1).varint(head.overflowBytes).varint(head.nextOverflow);
+  if (head.sweep !== undefined) {
+    const { dueMs, position, soonestMs } = head.sweep;
+    writer.varint(1).varint(1).varint(dueMs).varint(position);
+    writer.varint(soonestMs === Infinity ? 0 : soonestMs);
+  }
   if (pageBuckets > 0) {
     writer.varint(pageBuckets).varint(0);
     writer.varint(2 * head.pageWeight + (head.isMixed ? 1 : 0));
@@ -63,6 +70,7 @@ export function decodeHashHead(view: RecordView): HashHead {
   let pieces: Map<number, number> | undefined;
   let home: Uint8Array | undefined;
   let root: Uint8Array | undefined;
+  let sweep: SweepSchedule | undefined;
   let pageBuckets = 0;
   let paging = 0;
   let overflowBytes = 0;
@@ -71,6 +79,8 @@ export function decodeHashHead(view: RecordView): HashHead {
     const first = reader.varint();
     const records = reader.varint();
     if (records > 1) (pieces ??= new Map()).set(first, records);
+    else if (records === 1 && first === 1)
+      sweep = { dueMs: reader.varint(), position: reader.varint(), soonestMs: reader.varint() || Infinity };
     else if (records === 1) [overflowBytes, nextOverflow] = [reader.varint(), reader.varint()];
     else if (first === 0) home = new Uint8Array(reader.raw(reader.remaining));
     else {
@@ -91,9 +101,22 @@ export function decodeHashHead(view: RecordView): HashHead {
     pageWeight: Math.floor(paging / 2),
     overflowBytes,
     nextOverflow,
+    sweep,
     storedBytes,
     pieces: pieces ?? NO_PIECES,
     home,
     root,
   };
+}
+
+/** Returns when the hash whose first record is in `view` is due for a sweep, or Infinity for any other record. */
+export function sweepDueMs(view: RecordView): number {
+  if (!view.hasExpiringFields) return Infinity;
+  try {
+    return view.kind === RECORD_HASH ? soonestExpiryIn(view.value()) : (decodeHashHead(view).sweep?.dueMs ?? Infinity);
+  } catch (error) {
+    // The record has not been verified. Active expiry verifies one that is due.
+    if (error instanceof MalformedBytes) return 0;
+    throw error;
+  }
 }

@@ -3,7 +3,7 @@
  * overflow pages of a B-tree. Its bucket holds a *stub* in its place, so changing a neighbour or splitting the bucket
  * neither reads nor rewrites the field. The concatenation of the overflow records is the encoded field (fields.ts).
  *
- *   stub := 128 + length of the prefix(1 byte) 0(1 byte) length of the rest(1 byte) prefix of the name rest
+ *   stub := 128 + length of the prefix(1 byte) 0(1 byte) length of the rest(1 byte) prefix of the name rest [expiry]
  *   rest := tag of the name(4 bytes) length of the name(varint) size(varint) first record(varint) records(varint)
  *
  * A stub parses as a field whose first length is padded to two bytes, which that of no other field is. Stubs never leave
@@ -14,7 +14,7 @@ import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NameHash } from './bucket-tables.js';
-import { encodeFields, type Field, fieldBytes, FieldCursor } from './fields.js';
+import { encodeExpiry, encodeFields, type Field, fieldBytes, FieldCursor } from './fields.js';
 
 /** The name of a page fits, so the page table places a stub by its prefix. */
 const PREFIX_BYTES = 64;
@@ -83,7 +83,12 @@ export function cutField(field: Field, pieceBytes: number): readonly Uint8Array[
   const { name, value } = field;
   const parts =
     fieldBytes(field) > LIMITS.largeValueBytes
-      ? [new ByteWriter().varint(name.length).varint(value.length).written(), name, value]
+      ? [
+          new ByteWriter().varint(name.length).varint(value.length).written(),
+          name,
+          value,
+          encodeExpiry(field.expiresAtMs),
+        ]
       : [encodeFields([field])];
   const pieces: Uint8Array[] = [];
   for (const part of parts)
@@ -121,7 +126,7 @@ export function findOverflow(
     let at = 0;
     const isNext = (part: Uint8Array): boolean => bytesEqual(part, name.subarray(at, (at += part.length)));
     if (rangeOf(pieces, field.nameStart, field.valueStart).every(isNext))
-      return { stub, value: rangeOf(pieces, field.valueStart, field.end) };
+      return { stub, value: rangeOf(pieces, field.valueStart, field.valueEnd) };
   }
   return null;
 }

@@ -9,6 +9,7 @@ import { RECORD_HASH_HEAD, type RecordView } from '../segments/record.js';
 import { BucketRecords } from './bucket-records.js';
 import { largeBytesFor, weightOf } from './bucket-sizes.js';
 import { bucketAt, bucketCount, bucketsWith, hashedBucketOf, pagedBucketOf, ROOT_BUCKET } from './bucket-tables.js';
+import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule } from './field-expiry.js';
 import { FieldCursor, valueIn } from './fields.js';
 import type { StoredValue } from './hash-answers.js';
 import type { BucketSource } from './hash-draft.js';
@@ -37,6 +38,7 @@ export class StoredHash implements BucketSource, FieldReader {
   readonly pageWeight: number = 0;
   readonly overflowBytes: number = 0;
   readonly nextOverflow: number = 0;
+  readonly sweep: SweepSchedule | undefined;
   /** Whether `read` verifies each bucket, because nothing has done so before (segments-needed.ts). */
   verifies = false;
   private readonly partition: PartitionStore;
@@ -63,10 +65,12 @@ export class StoredHash implements BucketSource, FieldReader {
       this.pageWeight = head.pageWeight;
       this.overflowBytes = head.overflowBytes;
       this.nextOverflow = head.nextOverflow;
+      this.sweep = head.sweep;
       return;
     }
     this.fields = view.value();
     this.valueBytes = this.fields.length;
+    if (view.hasExpiringFields) this.sweep = scheduleWith(undefined, soonestExpiryIn(this.fields), 1);
     const largeBytes = largeBytesFor(partition.table.layout, key);
     for (const cursor = new FieldCursor(this.fields); cursor.next(); this.fieldCount++)
       this.weight += weightOf(cursor.sizeBytes, largeBytes);
@@ -81,7 +85,7 @@ export class StoredHash implements BucketSource, FieldReader {
   }
 
   field(name: Uint8Array): Uint8Array | null | undefined {
-    if (this.overflowBytes > 0 && this.mayBeLarge(name)) return undefined;
+    if (this.sweep !== undefined || (this.overflowBytes > 0 && this.mayBeLarge(name))) return undefined;
     const value = this.storedValue(name);
     return value && !(value instanceof Uint8Array) ? concatBytes(value) : value;
   }
@@ -99,6 +103,12 @@ export class StoredHash implements BucketSource, FieldReader {
     const value = paged === undefined ? null : this.fieldIn(paged, name);
     if (value !== null || (paged !== undefined && !this.isMixed)) return value;
     return this.fieldIn(hashedBucketOf(this, this, name), name);
+  }
+
+  /** Returns the expiry time of a field whose value has been found, or Infinity. */
+  expiryOf(name: Uint8Array): number {
+    if (this.sweep === undefined) return Infinity;
+    return expiryIn(this.readIntact(hashedBucketOf(this, this, name)) ?? EMPTY_BYTES, name, this);
   }
 
   private fieldIn(bucket: number, name: Uint8Array): StoredValue | null | undefined {

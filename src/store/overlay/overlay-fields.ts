@@ -8,7 +8,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../collection.js';
 import type { ChangedFields } from '../commands/change-hash.js';
 import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields.js';
-import { encodeAny, encodeValues, pageIn, pageOf, valuesIn } from '../hashes/hash-answers.js';
+import { encodeAny, encodeNamedFields, namedFieldsIn, pageIn, pageOf } from '../hashes/hash-answers.js';
 import type { OpenCollection } from '../keyspace.js';
 import type { FieldQuery, FieldReader, HashChange } from '../requests.js';
 
@@ -31,7 +31,9 @@ export interface KnownField {
   readonly name: Uint8Array;
   /** Undefined if the field does not exist. */
   readonly stored: Uint8Array | undefined;
+  readonly storedExpiry: number | undefined;
   value: Uint8Array | undefined;
+  expiresAtMs: number | undefined;
 }
 
 const SLAB = new ByteSlab();
@@ -67,12 +69,17 @@ export class OverlayFields implements ChangedFields {
     return this.fieldOf(toLatin1(name), name).value;
   }
 
-  set({ name, value }: Field): boolean {
+  expiryOf(name: Uint8Array): number | undefined {
+    return this.fieldOf(toLatin1(name), name).expiresAtMs;
+  }
+
+  set({ name, value, expiresAtMs }: Field): boolean {
     const text = toLatin1(name);
     const field = this.fieldOf(text, name);
     const isNew = field.value === undefined;
     if (isNew && this.known.delete(text)) this.known.set(text, field);
     this.put(field, value);
+    field.expiresAtMs = expiresAtMs;
     return isNew;
   }
 
@@ -93,7 +100,7 @@ export class OverlayFields implements ChangedFields {
   answer(question: FieldQuery): Uint8Array | null {
     if (question.type !== 'fields') return this.answerAboutMany(question);
     this.readAhead(question.names);
-    return encodeValues(question.names.map((name) => this.get(name)));
+    return encodeNamedFields(question.names.map((name) => this.fieldOf(toLatin1(name), name)));
   }
 
   /** Returns whether the collection would be small without its large elements, and fits in one reply with them. */
@@ -119,7 +126,9 @@ export class OverlayFields implements ChangedFields {
   private answerAboutMany(question: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
     if (stored !== undefined && this.changeCount === 0) return this.query(question);
-    const added = this.changed().flatMap(({ name, value, stored: old }) => (value && !old ? [{ name, value }] : []));
+    const added = this.changed().flatMap(({ name, value, expiresAtMs, stored: old }) =>
+      value && !old ? [{ name, value, expiresAtMs }] : [],
+    );
     const ask = (asked: FieldQuery): Field[] => this.asTheyAre(fieldsIn(this.query(asked) ?? EMPTY_BYTES));
     switch (question.type) {
       case 'all':
@@ -153,9 +162,9 @@ export class OverlayFields implements ChangedFields {
     const { of } = this;
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
-    for (const { name, value } of this.changed()) {
+    for (const { name, value, expiresAtMs } of this.changed()) {
       if (value === undefined) names.push(name);
-      else fields.push({ name, value });
+      else fields.push({ name, value, expiresAtMs });
     }
     if (fields.length + names.length === 0) return [];
     if (this.stored !== undefined && (of !== 'hash' || isDeferred)) return [{ type: 'edit', fields, names, of }];
@@ -169,15 +178,17 @@ export class OverlayFields implements ChangedFields {
   private changed(): readonly KnownField[] {
     const changed: KnownField[] = [];
     if (this.changeCount > 0)
-      for (const field of this.known.values()) if (field.value !== field.stored) changed.push(field);
+      for (const field of this.known.values())
+        if (field.value !== field.stored || (field.value !== undefined && field.expiresAtMs !== field.storedExpiry))
+          changed.push(field);
     return changed;
   }
 
   private asTheyAre(stored: readonly Field[]): Field[] {
     const fields: Field[] = [];
     for (const field of stored) {
-      const { name, value } = this.known.get(toLatin1(field.name)) ?? field;
-      if (value !== undefined) fields.push({ name, value });
+      const { name, value, expiresAtMs } = this.known.get(toLatin1(field.name)) ?? field;
+      if (value !== undefined) fields.push({ name, value, expiresAtMs });
     }
     return fields;
   }
@@ -200,7 +211,7 @@ export class OverlayFields implements ChangedFields {
     if (found === undefined) [field] = this.read([name]);
     else {
       const value = found === null ? undefined : copyOf(found);
-      this.known.set(text, (field = { name, stored: value, value }));
+      this.known.set(text, (field = { name, stored: value, storedExpiry: undefined, value, expiresAtMs: undefined }));
     }
     assert(field !== undefined, 'each name is answered');
     return field;
@@ -209,10 +220,10 @@ export class OverlayFields implements ChangedFields {
   private read(names: readonly Uint8Array[]): readonly KnownField[] {
     if (names.length === 0) return [];
     const answer = this.query({ type: 'fields', names, of: this.of });
-    const values = answer ? valuesIn(answer, names.length) : [];
+    const found = namedFieldsIn(answer, names);
     return names.map((name, i) => {
-      const stored = values[i] ?? undefined;
-      const field = { name, stored, value: stored };
+      const { value, expiresAtMs } = found[i] ?? {};
+      const field = { name, stored: value, storedExpiry: expiresAtMs, value, expiresAtMs };
       this.known.set(toLatin1(name), field);
       return field;
     });

@@ -42,6 +42,8 @@ export class TransactionOverlay implements CollectionHost {
   /** See `CollectionFields`. */
   allowsCompactTrees = false;
   allowsLargeElements = false;
+  /** Whether the keys that the running request opens do not count as used. */
+  isNoTouch = false;
   /** Set for a cross-partition transaction. */
   remote: RemoteKeys | undefined;
   /** The collections that the running command has changed. */
@@ -79,6 +81,7 @@ export class TransactionOverlay implements CollectionHost {
   /** Marks the start of another client request. */
   nextScript(): void {
     this.script++;
+    this.isNoTouch = false;
   }
 
   /**
@@ -234,7 +237,8 @@ export class TransactionOverlay implements CollectionHost {
     if (drafted === undefined) {
       // It is always missing, so nothing depends on it and nothing is written to it.
       if (!isStorableKey(key)) return new OverlayKey(this, key, READ_NOTHING, this.nowMs);
-      drafted = new OverlayKey(this, key, this.read, this.nowMs, this.absent === undefined);
+      const read: ReadKey = this.isNoTouch ? (request) => this.read({ ...request, isNoTouch: true }) : this.read;
+      drafted = new OverlayKey(this, key, read, this.nowMs, this.absent === undefined);
       this.keys.set(name, drafted);
       if (drafted.content !== undefined) this.foundKeys++;
     }

@@ -310,17 +310,18 @@ export class Evictor {
 
   /** Evicts the values with a TTL in a segment, and empties the segment if they made up much of it. */
   private endExpiringIn(segment: Segment): number {
-    let [freed, hasRemains] = [0, false];
+    let [freed, staysDue] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
       this.view.read(segment.bytes, offset);
+      staysDue ||= this.view.hasExpiringFields && segment.isLive(offset);
       if (this.view.expiresAtMs === 0 || !segment.isLive(offset)) continue;
-      hasRemains ||= this.view.kind === RECORD_LAZY_FREE;
+      staysDue ||= this.view.kind === RECORD_LAZY_FREE;
       if (this.view.kind === RECORD_LAZY_FREE) continue;
       this.evictedTotal++;
       const location = locationAt(segment.number, offset);
       freed += this.partialDeletes.end(this.store.tagOf(this.view), location, this.view, 'evict');
     }
-    if (!hasRemains) segment.soonestExpiryMs = Infinity;
+    if (!staysDue) segment.soonestExpiryMs = Infinity;
     if (freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(segment.number);
     return freed;
   }

@@ -8,6 +8,7 @@
  * names the one to fetch, and they are skipped until they are local. A large value that is only partly local is deleted
  * piece by piece.
  */
+import { sweepDueMs } from '../hashes/hash-head.js';
 import type { LazyFree } from '../hashes/lazy-free.js';
 import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
 import type { RemoveReason } from '../segments/location-commands.js';
@@ -27,6 +28,7 @@ const REMAINS_AGAIN_MS = 1_000;
 export class Expirer {
   private readonly store: PartitionStore;
   private readonly partialDeletes: PartialDeletes;
+  private readonly values: Values;
   private readonly remains: LazyFree;
   private readonly view = new RecordView();
   /**
@@ -39,8 +41,9 @@ export class Expirer {
   private offset = 0;
   private soonestMs = Infinity;
 
-  constructor(store: PartitionStore, partialDeletes: PartialDeletes, remains: LazyFree) {
-    this.remains = remains;
+  constructor(store: PartitionStore, partialDeletes: PartialDeletes, values: Values) {
+    this.values = values;
+    this.remains = values.remains;
     this.store = store;
     this.partialDeletes = partialDeletes;
   }
@@ -115,6 +118,14 @@ export class Expirer {
         this.offset += view.sizeBytes;
         budget -= LOOK_COST_BYTES;
         const isFlushed = this.store.isFlushed(view);
+        if (view.hasExpiringFields && !isFlushed && segment.isLive(offset)) {
+          if (!this.store.isRecordAt(segment, offset, view)) {
+            this.segmentSerial = 0;
+            return freed;
+          }
+          budget -= REMOVE_COST_BYTES;
+          this.reportIfDue(view, nowMs);
+        }
         if ((view.expiresAtMs === 0 && !isFlushed) || !segment.isLive(offset)) continue;
         if (isFlushed || view.expiresAtMs <= nowMs) {
           if (!this.store.isRecordAt(segment, offset, view)) {
@@ -140,6 +151,13 @@ export class Expirer {
       this.segmentSerial = 0;
     }
     return freed;
+  }
+
+  /** A hash that is due for a sweep keeps its segment due, until the sweep has replaced its first record. */
+  private reportIfDue(view: RecordView, nowMs: number): void {
+    const dueMs = sweepDueMs(view);
+    if (dueMs <= nowMs) this.values.news?.watch.onSweepDue(view.key());
+    this.soonestMs = Math.min(this.soonestMs, dueMs <= nowMs ? nowMs + REMAINS_AGAIN_MS : dueMs);
   }
 
   private dueIn({ number, soonestExpiryMs }: Segment): number {

@@ -89,17 +89,18 @@ export class TtlVictims {
    */
   private soonestIn(segment: Segment): Location {
     let soonest = Infinity;
-    let [location, hasRemains] = [0, false];
+    let [location, staysDue] = [0, false];
     for (let offset = 0; offset < segment.length; offset += this.view.sizeBytes) {
       this.view.read(segment.bytes, offset);
       const { expiresAtMs } = this.view;
+      staysDue ||= this.view.hasExpiringFields && segment.isLive(offset);
       if (expiresAtMs === 0 || expiresAtMs >= soonest || !segment.isLive(offset)) continue;
-      hasRemains ||= this.view.kind === RECORD_LAZY_FREE;
+      staysDue ||= this.view.kind === RECORD_LAZY_FREE;
       if (!this.isEvictable(this.view)) continue;
       soonest = expiresAtMs;
       location = locationAt(segment.number, offset);
     }
-    if (!hasRemains) segment.soonestExpiryMs = soonest;
+    if (!staysDue) segment.soonestExpiryMs = soonest;
     return location;
   }
 }

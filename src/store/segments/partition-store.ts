@@ -9,6 +9,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { sweepDueMs } from '../hashes/hash-head.js';
 import { hashBytes } from './byte-hash.js';
 import { decodeHeadValue, hasExtents, type HeadlessFragment, HeadlessFragments } from './fragments.js';
 import { FIRST_TAG, HashIndex, IndexCursor } from '../index/hash-index.js';
@@ -512,10 +513,11 @@ export class PartitionStore implements LocationCommands {
       this.flushedIn.add(segmentOf(location));
       this.nothingDueBeforeMs = 0;
     }
-    if (record.expiresAtMs === 0) return;
+    if (record.expiresAtMs === 0 && !record.hasExpiringFields) return;
     const segment = this.table.get(segmentOf(location));
-    if (record.expiresAtMs < segment.soonestExpiryMs) segment.soonestExpiryMs = record.expiresAtMs;
-    if (record.expiresAtMs < this.nothingDueBeforeMs) this.nothingDueBeforeMs = record.expiresAtMs;
+    const dueMs = Math.min(record.expiresAtMs || Infinity, sweepDueMs(record));
+    if (dueMs < segment.soonestExpiryMs) segment.soonestExpiryMs = dueMs;
+    if (dueMs < this.nothingDueBeforeMs) this.nothingDueBeforeMs = dueMs;
   }
 
   private adoptFragments(head: RecordView, keyTag: number): void {

@@ -10,6 +10,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { EXPIRING_HASH } from '../collection.js';
 import { SPAN_BYTES, UNIT_BYTES } from './layout.js';
 
 /**
@@ -143,6 +144,11 @@ export class RecordView {
 
   get valueBytes(): number {
     return this.valueEnd - this.keyEnd;
+  }
+
+  /** Whether this is the first record of a hash that may have expiring fields (hashes/field-expiry.ts). */
+  get hasExpiringFields(): boolean {
+    return this.number === EXPIRING_HASH && beginsKey(this.kind);
   }
 
   /** Reads the record that starts at `at`. */

@@ -100,11 +100,12 @@ export class SegmentStore {
     this.cleaner = new Cleaner(this.partition, commands, this.cap, this.placement, options.cleansAtRest);
     this.values = new Values(this.partition, commands, this.placement, this.cap);
     const partialDeletes = new PartialDeletes(this.partition, this.values);
-    this.expirer = new Expirer(this.partition, partialDeletes, this.values.remains);
+    this.expirer = new Expirer(this.partition, partialDeletes, this.values);
     const { partition, cap, placement, cleaner, values } = this;
     this.evictor = new Evictor({ partition, commands, cap, placement, cleaner, values, partialDeletes });
     this.room = new SpaceAllocator(this);
-    this.hashes = new HashStore({ partition, commands, cap, placement, room: this.room, values });
+    const wallMs = (): number => this.clock - this.clockOffsetMs;
+    this.hashes = new HashStore({ partition, commands, cap, placement, room: this.room, values, wallMs });
     this.reclaim = new Reclaim({ cap, cleaner, expirer: this.expirer, evictor: this.evictor, room: this.room });
     this.entry = new StoredEntry(this.partition, this.values, options.packer ?? new ValuePacker());
     this.adopt(options.state);

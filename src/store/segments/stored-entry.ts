@@ -56,7 +56,12 @@ export class StoredEntry {
 
   /** The kind of collection, or undefined for a string. */
   get collection(): Collection | undefined {
-    return this.isHash ? collectionOf(this.record.number) : undefined;
+    if (!this.isHash) return undefined;
+    return this.hasExpiringFields ? 'hash' : collectionOf(this.record.number);
+  }
+
+  get hasExpiringFields(): boolean {
+    return this.record.hasExpiringFields;
   }
 
   /** The length of the value, however it is stored. */

@@ -17,7 +17,13 @@ type Happening = readonly [of: EventClass, name: string];
 const DELETED: Happening = ['g', 'del'];
 const EXPIRED: Happening = ['x', 'expired'];
 const OF_STRINGS = { increment: 'incrby', add: 'incrbyfloat', append: 'append', overwrite: 'setrange' } as const;
-const OF_HASHES = { set: 'hset', remove: 'hdel', increment: 'hincrby', add: 'hincrbyfloat' } as const;
+const OF_HASHES = {
+  set: 'hset',
+  remove: 'hdel',
+  increment: 'hincrby',
+  add: 'hincrbyfloat',
+  sweep: 'hexpired',
+} as const;
 
 /**
  * Returns a request's events in order, or none if it changed nothing. Keys are borrowed from the request. A reply does not
@@ -90,7 +96,8 @@ function ofFields(change: HashChange, count: number, isGone: boolean): readonly 
   const { type, of = 'hash' } = change;
   // The commands of the other types say themselves what they have done; what is left brings a collection from elsewhere.
   if ((of !== 'hash' && of !== 'set') || type === 'edit' || type === 'rename') return [['g', 'restore']];
-  const goesByCount = of === 'set' || type === 'remove' || (change.type === 'set' && change.onlyNew === true);
+  const goesByCount =
+    of === 'set' || type === 'remove' || type === 'sweep' || (change.type === 'set' && change.onlyNew === true);
   if (goesByCount && count === 0) return [];
   const done: Happening = of === 'set' ? ['s', type === 'remove' ? 'srem' : 'sadd'] : ['h', OF_HASHES[type]];
   return isGone ? [done, DELETED] : [done];

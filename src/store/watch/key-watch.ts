@@ -24,6 +24,8 @@ export interface KeyWatcher {
 }
 
 export class KeyWatch {
+  /** Is told, in the middle of a change, the borrowed key of a hash with expired fields (hashes/field-expiry.ts). */
+  onSweepDue: (key: Uint8Array) => void = () => undefined;
   /** The watchers by key in Latin-1. No set is empty. */
   private readonly watchers = new Map<string, Set<KeyWatcher>>();
   /**

@@ -2,6 +2,10 @@
  * Fuzz targets for the input of Redis clients: requests split at arbitrary offsets, quoted words, patterns and numbers.
  */
 import assert from 'node:assert/strict';
+import { finished } from '../../../src/base/paced.js';
+import { readExpiringHash, writeExpiringHash } from '../../../src/redis/dump/dump-expiring-hashes.js';
+import { DumpError, DumpReader } from '../../../src/redis/dump/dump-strings.js';
+import { encodeFields, fieldsIn } from '../../../src/store/hashes/fields.js';
 import fc from 'fast-check';
 import { formatDecimal, parseDecimal } from '../../../src/store/number-values.js';
 import { literalPrefix, matchesGlob } from '../../../src/base/glob.js';
@@ -87,6 +91,19 @@ export const REDIS_TARGETS: readonly Target[] = [
     words: ['*', '$', '\r\n', '*1\r\n', '$0\r\n\r\n', '"', '-1', '99999999'],
     read: readRequests,
     isRefusal: (error) => error instanceof ProtocolError,
+  },
+  {
+    name: 'redis dumps of expiring hashes',
+    group: 'redis',
+    specimens: fc
+      .array(fc.record({ name: someBytes, value: someBytes, expiresAtMs: fc.integer({ min: 1 }) }), { minLength: 1 })
+      .map((fields) => finished(writeExpiringHash(encodeFields(fields))).slice()),
+    read(input) {
+      const body = new DumpReader(Buffer.from(input.subarray(1)), 1 << 20);
+      const fields = finished(readExpiringHash(body, input[0] ?? 0));
+      assert.equal(fieldsIn(encodeFields(fields)).length, fields.length);
+    },
+    isRefusal: (error) => error instanceof DumpError,
   },
   {
     name: 'redis hyperloglogs',

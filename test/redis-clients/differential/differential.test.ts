@@ -2,6 +2,7 @@
  * Sends the same seeded pipelines to a real Redis and to clusters of both modes, and compares every reply and the final contents. It fails
  * if redis-server is not installed. DIFFERENTIAL_SEEDS=A..B chooses other seeds.
  */
+import { NEWER_SERVERS } from '../newer-servers.js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
@@ -38,9 +39,25 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
   afterAll(() => cluster.stop());
 
-  test.each(SEEDS)('seed %i gets the replies of Redis', async (seed) => {
-    const workload = new Workload(seed);
-    const reference = await RedisSocket.open(`127.0.0.1:${redis?.ports[0]}`);
+  test.each(SEEDS)('seed %i gets the replies of Redis', (seed) => expectSameReplies(seed, new Workload(seed), redis));
+
+  for (const [server, family] of [
+    ['valkey', 'hash'],
+    ['redis8', 'stream'],
+  ] as const) {
+    test.skipIf(NEWER_SERVERS[server] === undefined)(`newer commands get the replies of ${server}`, async () => {
+      const newer = await startRedisServers(0, new AbortController().signal, undefined, [], NEWER_SERVERS[server]);
+      try {
+        for (const seed of SEEDS.filter((each) => each % 4 === 0))
+          await expectSameReplies(seed, new Workload(seed, ['key', family, family, server, server]), newer);
+      } finally {
+        await newer.stop();
+      }
+    });
+  }
+
+  async function expectSameReplies(seed: number, workload: Workload, server: RedisServers | undefined): Promise<void> {
+    const reference = await RedisSocket.open(`127.0.0.1:${server?.ports[0]}`);
     const ours = await RedisSocket.open(cluster.planOf(`n${1 + (Math.floor(seed / 2) % shape.nodes)}`).redis);
     const compare = async (pipeline: readonly Words[]): Promise<void> => {
       const [actual, expected] = await Promise.all([send(ours, pipeline), send(reference, pipeline)]);
@@ -56,5 +73,5 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       reference.close();
       ours.close();
     }
-  });
+  }
 });

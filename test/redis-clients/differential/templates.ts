@@ -102,6 +102,20 @@ export const TEMPLATES = {
     XPENDING <stream> <group> -|<id> +|<id> <count> <consumer>
     XCLAIM <stream> <group> <consumer> 0 <id>+ [FORCE] [JUSTID]
     XAUTOCLAIM <stream> <group> <consumer> 0 0|<id> [COUNT,<count>] [JUSTID]`),
+  valkey: lines(`
+    HSETEX <hash> [FNX|FXX] [PXAT,<time>] FIELDS 2 <member> <value> <member> <value>
+    HSETEX <hash> KEEPTTL FIELDS 1 <member> <value>
+    HPEXPIREAT <hash> <time>|<time>|1 [NX|XX|GT|LT] FIELDS 2 <member> <member>
+    HPEXPIRETIME|HPEXPIRETIME|HPERSIST|HGETDEL <hash> FIELDS 3 <member> <member> <member>
+    HGETEX <hash> [PXAT,<time>] FIELDS 1 <member>
+    SET <string> <value> IFEQ <value> [GET]
+    DELIFEQ <string> <value>
+    MSETEX 2 <string> <value> <string> <value> [NX|XX] [PXAT,<time>]`),
+  redis8: lines(`
+    XDELEX <stream> [KEEPREF|DELREF|ACKED] IDS 2 <id> <id>
+    XACKDEL <stream> <group> [KEEPREF|DELREF|ACKED] IDS 3 <id> <id> <id>
+    SET <string> <value> IFEQ|IFNE <value> [GET]
+    DELEX <key>`),
 } as const;
 
 export type Family = keyof typeof TEMPLATES;

@@ -34,11 +34,11 @@ export class Workload {
   private lastId = 0;
   private namedKeys: string[] = [];
 
-  constructor(seed: number) {
+  constructor(seed: number, families?: readonly Family[]) {
     this.random = new Prng(seed);
     const database = this.pick([0, 0, 1, 9]);
     this.tag = database === 9 || seed % 12 < 7 ? '' : `{${seed}}`;
-    this.families = [
+    this.families = families ?? [
       'key',
       'string',
       TYPES[seed % TYPES.length] ?? 'string',

@@ -3,6 +3,7 @@
  * clusters of both modes. It compares the reply, the keyspace events and the resulting contents, and fails if
  * redis-server is not installed. MATRIX_ROWS=REGEXP selects rows.
  */
+import { NEWER_SERVERS, newerServerFor } from '../newer-servers.js';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
@@ -11,7 +12,14 @@ import { type Case, MATRIX, type Row } from './cases.js';
 import { KNOWN_DIFFERENCES, type KnownDifference } from './known-differences.js';
 import { type Aspect, ASPECTS, type Observation, observe } from './observe.js';
 
-const SELECTED = MATRIX.filter(({ text }) => new RegExp(process.env.MATRIX_ROWS ?? '').test(text));
+function programFor(text: string): string | undefined {
+  const newer = newerServerFor(text);
+  return newer === undefined ? 'redis-server' : NEWER_SERVERS[newer];
+}
+
+const SELECTED = MATRIX.filter(
+  ({ text }) => new RegExp(process.env.MATRIX_ROWS ?? '').test(text) && programFor(text) !== undefined,
+);
 const SERVER_VERSION = redisVersion();
 
 type Observations = ReadonlyMap<Row, readonly Observation[]>;
@@ -61,12 +69,16 @@ test('every known difference names commands of the matrix', () => {
 });
 
 describe('beside a real Redis', () => {
-  let reference: Observations;
+  const reference = new Map<Row, readonly Observation[]>();
 
   beforeAll(async () => {
     if (SERVER_VERSION === undefined) throw new Error('the matrix test needs redis-server 7.0 or later on the PATH');
-    const redis = await startRedisServers(0, new AbortController().signal);
-    reference = await observe([`127.0.0.1:${redis.ports[0]}`], SELECTED).finally(() => redis.stop());
+    for (const program of new Set(SELECTED.map(({ text }) => programFor(text)))) {
+      const redis = await startRedisServers(0, new AbortController().signal, undefined, [], program);
+      const rows = SELECTED.filter(({ text }) => programFor(text) === program);
+      const observed = await observe([`127.0.0.1:${redis.ports[0]}`], rows).finally(() => redis.stop());
+      for (const [row, observations] of observed) reference.set(row, observations);
+    }
   });
 
   describe.each(SHAPES)('in %s', (_, shape) => {

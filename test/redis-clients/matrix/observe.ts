@@ -6,7 +6,7 @@ import { until } from '../../support/until.js';
 import { normalize, parse, type Parsed } from '../differential/comparable-replies.js';
 import type { Words } from '../differential/workload.js';
 import type { Case, Row } from './cases.js';
-import { SCRIPT } from './rows.js';
+import { LIBRARY, SCRIPT } from './rows.js';
 
 /**
  * `events` is the sequence of keyspace events without `new`, and `new` lists the keys for which that event came.
@@ -184,6 +184,7 @@ async function observeRow(socket: RedisSocket, log: EventLog, row: Row): Promise
 /** Enables keyspace events and waits until every node publishes them. */
 async function subscribe(subscriber: RedisSocket, addresses: readonly string[]): Promise<void> {
   expect(await subscriber.ask('CONFIG', 'SET', 'notify-keyspace-events', 'KAn')).toBe('+OK\r\n');
+  expect(await subscriber.ask('FUNCTION', 'LOAD', LIBRARY)).toContain('matrix');
   for (const address of addresses) {
     const socket = await RedisSocket.open(address);
     try {

@@ -8,7 +8,11 @@ export type KeyType = (typeof TYPES)[number];
 /** A time in the year 2100, in seconds. */
 export const FUTURE = 4_102_444_800;
 export const SCRIPT = "return(redis.call('TYPE',KEYS[1]))";
+export const LIBRARY = `#!lua name=matrix
+redis.register_function('remove', function(keys) return redis.call('DEL', keys[1]) end)
+redis.register_function{function_name = 'kind', callback = function(KEYS) ${SCRIPT} end, flags = {'no-writes'}}`;
 
+const FIELD_TTL = `HEXPIREAT K ${FUTURE} FIELDS 1 a`;
 const GROUP = 'XGROUP CREATE K g 0';
 const PENDING = `${GROUP}; XREADGROUP GROUP g ann COUNT 2 STREAMS K >`;
 const PLACES = 'GEOADD K 13.4 52.5 x 2.3 48.9 y';
@@ -28,6 +32,8 @@ export const ROWS: Readonly<Record<KeyType | 'any', readonly string[]>> = {
     SET K v | SET K v NX | SET K v XX | SET K v GET | SET K v NX GET | SET K v KEEPTTL | SET K v EX 9000 | SET K v EX 0
     SET K v PXAT ${FUTURE}000 | SET K v PXAT 1 | SET K v EXAT 1 GET | SETNX K v | SETEX K 9000 v | PSETEX K 9000000 v
     GETEX K | GETEX K EX 9000 | GETEX K PERSIST | GETEX K PXAT 1
+    SET K v IFEQ 5 | SET K v IFEQ 5 GET EX 9000 | SET K v IFNE 5 KEEPTTL | DELIFEQ K 5 | DELEX K
+    SET K 5; DELEX K IFEQ 5 | SET K 5; DELEX K IFNE 5 | MSETEX 2 K 1 O 2 EX 9000 | MSETEX 2 K 1 O 2 NX | MSETEX 1 K 1 XX KEEPTTL
     MSET K 1 O 2 | MSET K 1 K 2 | MSETNX O 1 K 2
     INCR K | DECR K | INCRBY K 0 | DECRBY K 2 | INCRBYFLOAT K 1.5
     GETBIT K 2 | SETBIT K 2 1 | SETBIT K 2 0 | SETBIT K 99 0 | BITCOUNT K | BITCOUNT K 3 -2 BIT | BITPOS K 0 | BITPOS K 1 1
@@ -41,6 +47,11 @@ export const ROWS: Readonly<Record<KeyType | 'any', readonly string[]>> = {
     HSET K a 1 | HSET K a 2 z 3 | HMSET K z 1 | HSETNX K a 2 | HDEL K a | HDEL K z | HDEL K a b c
     HINCRBY K a 1 | HINCRBY K b 1 | HINCRBYFLOAT K a 0.5
     HGET K a | HMGET K a z | HGETALL K | HKEYS K | HVALS K | HEXISTS K a | HLEN K | HSTRLEN K a
+    HEXPIRE K 9000 FIELDS 2 a z | HPEXPIRE K 0 FIELDS 2 a a | ${FIELD_TTL}; HEXPIREAT K ${FUTURE}0 GT FIELDS 2 a b
+    HPEXPIREAT K ${FUTURE}000 NX FIELDS 2 a a | HTTL K FIELDS 2 a z | HPTTL K FIELDS 1 a | HGETDEL K FIELDS 3 a a z
+    ${FIELD_TTL}; HINCRBY K a 1; HEXPIRETIME K FIELDS 1 a | ${FIELD_TTL}; HSET K a 1; HPEXPIRETIME K FIELDS 1 a
+    ${FIELD_TTL}; HPERSIST K FIELDS 3 a b z | HGETEX K EX 9000 FIELDS 2 a z | ${FIELD_TTL}; HGETEX K PERSIST FIELDS 1 a
+    HSETEX K FNX EX 9000 FIELDS 2 b 1 z 2 | HSETEX K PXAT 1 FIELDS 1 a 2 | HSCAN K 0 MATCH a NOVALUES
     HSCAN K 0 | HSCAN K 0 MATCH a | HRANDFIELD K | HRANDFIELD K 0 | HRANDFIELD K 9 | HRANDFIELD K -2 WITHVALUES`),
   set: rows(`
     SADD K a | SADD K a z | SREM K a | SREM K z | SREM K a b c | SPOP K | SPOP K 0 | SPOP K 9
@@ -53,6 +64,7 @@ export const ROWS: Readonly<Record<KeyType | 'any', readonly string[]>> = {
   zset: rows(`
     ZADD K 1 a | ZADD K 5 a 6 z | ZADD K NX 5 a | ZADD K XX CH 5 a | ZADD K GT CH 0 a | ZADD K INCR 2 a
     ZADD K INCR 0 a | ZADD K NX INCR 2 a | ZADD K XX INCR 2 z | ZINCRBY K 1.5 a | ZINCRBY K 0 a
+    ZSCAN K 0 MATCH a NOSCORES
     ZREM K a | ZREM K z | ZPOPMIN K | ZPOPMIN K 0 | ZPOPMAX K 9 | ZMPOP 2 O K MIN | ZMPOP 1 K MAX COUNT 9
     BZPOPMIN O K 0.01 | BZPOPMAX K 0.01 | BZMPOP 0.01 2 O K MIN COUNT 2
     ZCARD K | ZSCORE K a | ZMSCORE K a z | ZSCAN K 0 | ZRANK K a | ZREVRANK K a | ZRANDMEMBER K | ZRANDMEMBER K 9
@@ -92,6 +104,8 @@ export const ROWS: Readonly<Record<KeyType | 'any', readonly string[]>> = {
     ${PENDING}; XACK K g 1-1 9-1 | ${PENDING}; XPENDING K g | ${PENDING}; XPENDING K g - + 9
     ${PENDING}; XCLAIM K g ben 0 1-1 | ${PENDING}; XCLAIM K g ben 0 9-1 JUSTID
     ${PENDING}; XAUTOCLAIM K g ben 0 0 | ${PENDING}; XDEL K 1-1; XAUTOCLAIM K g ann 0 0 JUSTID
+    XDELEX K IDS 2 1-1 9-1 | ${PENDING}; XDELEX K DELREF IDS 1 1-1 | ${PENDING}; XACK K g 1-1; XDELEX K ACKED IDS 3 1-1 2-1 3-1
+    ${PENDING}; XACKDEL K g IDS 2 1-1 3-1 | ${PENDING}; XGROUP CREATE K h 1-1; XACKDEL K g ACKED IDS 2 1-1 2-1
     XINFO STREAM K | ${PENDING}; XINFO GROUPS K | ${PENDING}; XINFO CONSUMERS K g`),
   any: rows(`
     DEL K | DEL K O K | UNLINK K | EXISTS K O K | TOUCH K | TYPE K | WATCH K
@@ -104,6 +118,7 @@ export const ROWS: Readonly<Record<KeyType | 'any', readonly string[]>> = {
     ${OLD_DESTINATION}; SORT K ALPHA STORE O
     OBJECT ENCODING K | OBJECT REFCOUNT K | OBJECT IDLETIME K | MEMORY USAGE K | DUMP K
     RESTORE K 0 <string> | RESTORE K 9000000 <hash> REPLACE | RESTORE K 0 <list> REPLACE
+    FCALL remove 1 K | FCALL_RO kind 1 K
     RESTORE K 1 <string> REPLACE ABSTTL
     EVAL return(redis.call('DEL',KEYS[1])) 1 K | EVAL_RO ${SCRIPT} 1 K | EVALSHA <sha> 1 K | EVALSHA_RO <sha> 1 K`),
 };

@@ -24,6 +24,7 @@ export const OURS: Scripts = {
     ['CLIENT SETINFO LIB-NAME some-client', '+OK'],
     ['CLIENT SETINFO LIB-VER 1.2', '+OK'],
     ['CLIENT NO-TOUCH ON', '+OK'],
+    ['CLIENT NO-TOUCH OFF', '+OK'],
     ['WAITAOF 0 0 -1', '-ERR timeout is negative'],
     ['READONLY', '+OK'],
     ['READWRITE', '+OK'],
@@ -41,8 +42,8 @@ export const OURS: Scripts = {
       "-ERR unknown command 'MIGRATE', with args beginning with: 'host' '1' ; Redis replication, RDB snapshots and AOF are not supported; use dcache cluster persist or dcache kv dump",
     ],
     [
-      'SWAPDB 0 1',
-      "-ERR unknown command 'SWAPDB', with args beginning with: '0' '1' ; swapping databases is not supported; switch databases with SELECT",
+      'VADD 0 1',
+      "-ERR unknown command 'VADD', with args beginning with: '0' '1' ; arrays and vector sets are not supported",
     ],
     ['LPUSHY queue', "-ERR unknown command 'LPUSHY', with args beginning with: 'queue' "],
   ],
@@ -52,7 +53,6 @@ export const OURS: Scripts = {
       "-ERR CONFIG SET failed - 'maxmemory' cannot be changed at run time; restart the node with --max-memory",
     ],
     ['CONFIG SET timeout 0', '+OK'],
-    ['FUNCTION LIST', '-ERR functions are not supported'],
   ],
   'settings for packing are taken, under both names, all or none': [
     ['CONFIG SET zset-max-ziplist-entries 0 stream-node-max-bytes 8kb', '+OK'],

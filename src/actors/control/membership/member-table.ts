@@ -43,6 +43,10 @@ export class MemberTable {
     return this.members.persist;
   }
 
+  get registry(): Members['registry'] {
+    return this.members.registry;
+  }
+
   get keyEvents(): string | undefined {
     return this.members.keyEvents;
   }

@@ -18,6 +18,13 @@ import {
 } from '../../../cluster/membership/membership-plan.js';
 import { planClusterVersion, type VersionPlan } from '../../../cluster/cluster-version.js';
 import type { NodeIdentity } from '../../../cluster/membership/node-identity.js';
+import {
+  applyRegistryChange,
+  EMPTY_REGISTRY,
+  type Registry,
+  registryBytes,
+  type RegistryChange,
+} from '../../../cluster/membership/registry.js';
 import type { NodeAddress } from '../../../cluster/view.js';
 import type { ConfState } from '../../../raft/types.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
@@ -25,6 +32,8 @@ import { AppliedWaiters } from '../raft/applied-waiters.js';
 import type { MemberTable } from './member-table.js';
 import type { JoinAnswer } from '../ports.js';
 import type { RaftStateMachine } from '../../raft-state-machine.js';
+
+const SMALL_CHANGE_BYTES = 64;
 
 /** The ticks between checks for a voter change or an address to record. */
 const TICKS_BETWEEN_LOOKS = 5;
@@ -281,6 +290,25 @@ export class Membership {
     const before = members.snapshot();
     this.proposeCommandOrThrow({ type: 'persist', persist });
     return this.waiters.until(() => members.snapshot() !== before && members.persist === persist);
+  }
+
+  /** Resolves with whether the change has been applied, or another one to the same revision. */
+  async changeRegistry(change: RegistryChange): Promise<boolean> {
+    const current = (): Registry => this.deps.members.registry ?? EMPTY_REGISTRY;
+    if (change.revision < current().revision) return false;
+    if (change.revision > current().revision)
+      throw new DcacheError('NO_LEADER', 'the leader is still catching up; try again in a moment');
+    const bytes = registryBytes(applyRegistryChange(current(), change));
+    // A change that leaves the libraries alone, such as a pause, must fit even then.
+    if (bytes > LIMITS.maxRegistryBytes + (registryBytes(change) < SMALL_CHANGE_BYTES ? 16 * SMALL_CHANGE_BYTES : 0)) {
+      const told = `the function libraries would have ${bytes} bytes, at most ${LIMITS.maxRegistryBytes} are allowed`;
+      throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);
+    }
+    this.proposeCommandOrThrow({ type: 'registry', change });
+    let next = current();
+    await this.waiters.until(() => (next = current()).revision > change.revision);
+    if (next.revision === change.revision + 1) return next.changeId === change.changeId;
+    throw new DcacheError('OUTCOME_UNKNOWN', 'the leader changed, and the change may or may not have been applied');
   }
 
   private observe(): MembershipObservation {

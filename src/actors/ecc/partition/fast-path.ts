@@ -76,7 +76,8 @@ export class FastPath {
     this.nowMs = nowMs;
     if (change.type === 'rename' || !this.isAvailable({ type: 'inspect', key })) return false;
     if (store.lookUp(key, nowMs) === 'hit') {
-      if (store.entry.collection !== (change.of ?? 'hash')) return false;
+      // The slow path advances the store's clock before it decides which fields have expired.
+      if (store.entry.hasExpiringFields || store.entry.collection !== (change.of ?? 'hash')) return false;
       this.opened = store.hashes.found(key);
     } else this.opened = undefined;
     return true;

@@ -10,7 +10,7 @@ import type { Collection } from '../../../store/collection.js';
 import { partOf } from '../../../store/commands/get.js';
 import { pageTagOf } from '../../../store/hashes/bucket-tables.js';
 import { type Field, fieldsIn } from '../../../store/hashes/fields.js';
-import { encodeValues, valuesIn } from '../../../store/hashes/hash-answers.js';
+import { encodeNamedFields, namedFieldsIn } from '../../../store/hashes/hash-answers.js';
 import type { ReadKey } from '../../../store/overlay/overlay-key.js';
 import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../../store/requests.js';
 import { isMemberField } from '../../../types/sorted-set.js';
@@ -32,7 +32,7 @@ class FetchedKey {
   readonly snapshot: KeySnapshot;
   private whole: Uint8Array | undefined;
   /** The known fields by name in Latin-1, with undefined for a missing one. */
-  private fields: Map<string, Uint8Array | undefined> | undefined;
+  private fields: Map<string, Field | undefined> | undefined;
   /** The replies to other reads, by `describe`. */
   private replies: Map<string, Uint8Array> | undefined;
   private wantedFields: Map<string, Uint8Array> | undefined;
@@ -81,10 +81,9 @@ class FetchedKey {
   onReply(request: GetRequest, value: Uint8Array): boolean {
     const { hash } = request;
     if (hash?.type === 'fields') {
-      const values = valuesIn(value, hash.names.length);
-      for (const [i, name] of hash.names.entries())
-        (this.fields ??= new Map()).set(toLatin1(name), values[i] ?? undefined);
-      return values.every((each) => each === null);
+      const values = namedFieldsIn(value, hash.names);
+      for (const [i, name] of hash.names.entries()) (this.fields ??= new Map()).set(toLatin1(name), values[i]);
+      return values.every((each) => each === undefined);
     }
     if (isWholeRead(request)) this.whole = value;
     else (this.replies ??= new Map()).set(describe(request), value);
@@ -95,7 +94,7 @@ class FetchedKey {
   private valuesOf(names: readonly Uint8Array[]): Uint8Array | undefined {
     const { of } = this.snapshot;
     let canGuess = true;
-    const values: (Uint8Array | undefined)[] = [];
+    const values: (Field | undefined)[] = [];
     for (const name of names) {
       const text = toLatin1(name);
       values.push(this.fields?.get(text));
@@ -103,11 +102,11 @@ class FetchedKey {
       (this.wantedFields ??= new Map()).set(text, name);
       canGuess &&= mayBeMissing(of, name, text);
     }
-    return canGuess ? encodeValues(values) : undefined;
+    return canGuess ? encodeNamedFields(values) : undefined;
   }
 
   private addFields(fields: readonly Field[]): void {
-    for (const { name, value } of fields) (this.fields ??= new Map()).set(toLatin1(name), value);
+    for (const field of fields) (this.fields ??= new Map()).set(toLatin1(field.name), field);
   }
 }
 

@@ -307,7 +307,11 @@ export interface ScanRequest {
    * Marks the entries that are hashes. With with_values, hashes are returned too, with their fields encoded as in
    * src/store/hashes/fields.ts. It is meant for the programs in this repository and may change.
    */
-  withHashes?: boolean | undefined;
+  withHashes?:
+    | boolean
+    | undefined;
+  /** With with_hashes, fields keep their expiry times. */
+  withFieldExpiry?: boolean | undefined;
 }
 
 export interface ScanEntry {
@@ -2403,6 +2407,7 @@ function createBaseScanRequest(): ScanRequest {
     withValues: false,
     partition: undefined,
     withHashes: undefined,
+    withFieldExpiry: undefined,
   };
 }
 
@@ -2425,6 +2430,9 @@ export const ScanRequest: MessageFns<ScanRequest> = {
     }
     if (message.withHashes !== undefined) {
       writer.uint32(48).bool(message.withHashes);
+    }
+    if (message.withFieldExpiry !== undefined) {
+      writer.uint32(56).bool(message.withFieldExpiry);
     }
     return writer;
   },
@@ -2488,6 +2496,14 @@ export const ScanRequest: MessageFns<ScanRequest> = {
             }
 
             message.withHashes = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.withFieldExpiry = reader.bool();
             continue;
           }
         }

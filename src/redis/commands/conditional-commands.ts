@@ -1,0 +1,125 @@
+/** Implements the string writes that depend on the current values: SET with a comparison, DELIFEQ, DELEX and MSETEX. */
+import { bytesEqual } from '../../base/bytes.js';
+import type { Keyspace, RequestOfType } from '../../store/keyspace.js';
+import { checkKey } from '../../store/request-checks.js';
+import { ALWAYS } from '../../store/requests.js';
+import { eventsOf } from '../../store/watch/key-events.js';
+import {
+  arg,
+  type Command,
+  CommandError,
+  type CommandRow,
+  integerFrom,
+  NO_KEYS,
+  syntaxError,
+  toCommand,
+  word,
+  wrongType,
+} from '../exec/command.js';
+import type { CommandContext, Handler } from '../exec/handler.js';
+import { OK } from '../resp/replies.js';
+import { setOptions } from './set-options.js';
+
+const COMPARISON = /^ifd?(?:eq|ne)$/;
+const LETTER_I = 0x69;
+
+/** Returns whether the comparison at `args[at]` holds for the key. A missing key equals nothing. */
+function holds(keyspace: Keyspace, args: readonly Buffer[], at: number): boolean {
+  const [key, option, expected] = [arg(args, 0), word(args, at), arg(args, at + 1)];
+  if (option.startsWith('ifd'))
+    throw new CommandError('ERR digests are not supported; compare the value with IFEQ or IFNE');
+  const { found, fieldCount, valueBytes } = keyspace.ask({ type: 'inspect', key });
+  if (fieldCount !== undefined) throw wrongType();
+  const value = found && valueBytes === expected.length ? keyspace.ask({ type: 'get', key }).value : null;
+  return (value !== null && bytesEqual(value, expected)) === (option === 'ifeq');
+}
+
+/** Executes a write, and emits the events that it has as a command of its own. */
+function write({ keyspace, nowMs, notify }: CommandContext, request: RequestOfType<'set' | 'delete'>): boolean {
+  const { found } = keyspace.ask({ type: 'inspect', key: request.key });
+  for (const { of, name, key } of eventsOf(request, keyspace.ask(request), nowMs))
+    if (found || name !== 'expired') notify(of, name, key);
+  return found;
+}
+
+/** Returns the index of the first comparison among the words from `from` on, or -1. Most words are rejected by one byte. */
+export function comparisonIndex(words: readonly Buffer[], from: number): number {
+  for (let i = from; i < words.length; i++)
+    if (((words[i]?.[0] ?? 0) | 0x20) === LETTER_I && COMPARISON.test(word(words, i))) return i;
+  return -1;
+}
+
+export const compareAndSet: Handler = (context, args) => {
+  const [key, at] = [arg(args, 0), comparisonIndex(args, 2)];
+  const { lifetime, condition, returnOld } = setOptions(args.toSpliced(at, 2), 2, 'set');
+  if (condition !== ALWAYS) throw syntaxError();
+  const applies = holds(context.keyspace, args, at);
+  const reply = returnOld ? context.keyspace.ask({ type: 'get', key }).value : applies ? OK : null;
+  if (applies) write(context, { type: 'set', key, value: arg(args, 1), lifetime, condition, returnOld: false });
+  return reply;
+};
+
+const compareAndDelete: Handler = (context, args) => {
+  if (args.length !== 1 && args.length !== 3)
+    throw new CommandError("ERR wrong number of arguments for 'delex' command");
+  if (args.length === 3 && comparisonIndex(args, 1) !== 1)
+    throw new CommandError('ERR Invalid condition. Use IFEQ or IFNE');
+  const applies = args.length === 1 || holds(context.keyspace, args, 1);
+  return Number(applies && write(context, { type: 'delete', key: arg(args, 0), condition: ALWAYS }));
+};
+
+const setAll: Handler = (context, args) => {
+  const count = integerFrom(1, arg(args, 0), 'invalid numkeys value or out of range');
+  if (2 * count >= args.length) throw syntaxError();
+  const { lifetime, condition, returnOld } = setOptions(args, 1 + 2 * count, 'msetex');
+  if (returnOld) throw syntaxError();
+  const keys = Array.from({ length: count }, (_, i) => arg(args, 1 + 2 * i));
+  for (const key of keys) checkKey(key);
+  const found = keys.filter((key) => context.keyspace.ask({ type: 'inspect', key }).found).length;
+  if (condition !== ALWAYS && found !== (condition.type === 'absent' ? 0 : count)) return 0;
+  for (const [i, key] of keys.entries())
+    write(context, { type: 'set', key, value: arg(args, 2 + 2 * i), lifetime, condition: ALWAYS, returnOld });
+  return 1;
+};
+
+const IF_EQUAL = Buffer.from('ifeq');
+
+const ROWS: readonly CommandRow[] = [
+  {
+    name: 'delifeq',
+    arity: 3,
+    flags: ['write', 'fast'],
+    since: '9.0.0',
+    usage: 'key value',
+    summary: 'Deletes a key if it has this value',
+    handler: (context, args) => compareAndDelete(context, args.toSpliced(1, 0, IF_EQUAL)),
+  },
+  {
+    name: 'delex',
+    arity: -2,
+    flags: ['write', 'fast'],
+    since: '8.4.0',
+    usage: 'key [IFEQ value | IFNE value]',
+    summary: 'Deletes a key, optionally depending on its value',
+    handler: compareAndDelete,
+  },
+  {
+    name: 'msetex',
+    arity: -4,
+    flags: ['write', 'denyoom', 'movablekeys'],
+    keys: NO_KEYS,
+    findKeys(args) {
+      const count = Number(args[0]?.toString('latin1'));
+      return Number.isInteger(count) && count > 0 && 2 * count < args.length ? [2, 2 * count, 2] : NO_KEYS;
+    },
+    since: '8.4.0',
+    usage:
+      'numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+    summary: 'Sets several keys with one TTL, optionally only if none or all of them exist',
+    handler: setAll,
+  },
+];
+
+export const CONDITIONAL_COMMANDS: readonly Command[] = ROWS.map((row) =>
+  toCommand('string', { ...row, needs: 'valkey9Commands' }),
+);

@@ -1,0 +1,60 @@
+/**
+ * Encodes and decodes hashes whose fields expire. Valkey and Redis have different forms, and neither reads the other's.
+ * Times are in ms since 1970, as 8 little-endian bytes.
+ *
+ *   valkey         := count(length) (name value time)*                      -1: no expiry
+ *   redis table    := earliest time count(length) (offset(length) name value)*       0: none, else 1 + time - earliest
+ *   redis listpack := earliest time listpack of (name value time)*          0: none
+ */
+import { ByteWriter } from '../../base/byte-writer.js';
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import { MAX_48_BITS } from '../../store/segments/record.js';
+import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
+import { itemsOfListpack } from './packed-lists.js';
+
+export const EXPIRING_HASH_TYPES = { valkey: 22, redisTable: 24, redisListpack: 25 } as const;
+/** The format version of Valkey 9, whose form is written. */
+export const EXPIRING_HASH_VERSION = 80;
+
+/** Returns the type and the value. */
+export function* writeExpiringHash(encoded: Uint8Array): Paced<Uint8Array> {
+  const fields = yield* mapPaced(eachFieldIn(encoded), (field) => field);
+  const writer = new ByteWriter().uint8(EXPIRING_HASH_TYPES.valkey).raw(lengthBytes(fields.length));
+  yield* forEachPaced(fields, ({ name, value, expiresAtMs = -1 }) => {
+    writer.raw(lengthBytes(name.length)).raw(name).raw(lengthBytes(value.length)).raw(value).int64(BigInt(expiresAtMs));
+  });
+  return writer.written();
+}
+
+export function* readExpiringHash(body: DumpReader, type: number): Paced<readonly Field[]> {
+  const time = (): number => Number(body.take(8).readBigInt64LE());
+  const earliestMs = type === EXPIRING_HASH_TYPES.valkey ? 0 : time();
+  const items = type === EXPIRING_HASH_TYPES.redisListpack ? inList(body.string(), itemsOfListpack) : undefined;
+  const count = items === undefined ? body.length() : items.length / 3;
+  if (count === 0 || !Number.isInteger(count)) throw badFormat();
+  const fields: Field[] = [];
+  const next = (): Field => {
+    if (type === EXPIRING_HASH_TYPES.valkey) return fieldOf(body.string(), body.string(), time());
+    if (items === undefined) {
+      const offset = body.length();
+      return fieldOf(body.string(), body.string(), offset === 0 ? -1 : earliestMs + offset - 1);
+    }
+    const [name = EMPTY_BYTES, value = EMPTY_BYTES, text = EMPTY_BYTES] = items.slice(
+      3 * fields.length,
+      3 * fields.length + 3,
+    );
+    const atMs = Number(toLatin1(text));
+    return fieldOf(name, value, atMs === 0 ? -1 : atMs);
+  };
+  while (fields.length < count) if (fields.push(next()) % ITEMS_A_PIECE === 0) yield;
+  body.mustEnd();
+  return fields;
+}
+
+function fieldOf(name: Uint8Array, value: Uint8Array, atMs: number): Field {
+  if (atMs === -1) return { name, value };
+  if (!Number.isInteger(atMs) || atMs < 0) throw badFormat();
+  return { name, value, expiresAtMs: Math.min(Math.max(1, atMs), MAX_48_BITS) };
+}

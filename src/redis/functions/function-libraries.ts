@@ -1,0 +1,120 @@
+/**
+ * Parses the function libraries in the cluster's registry, and changes them. FCALL sends a library as a script, with
+ * `LIBRARY_SHEBANG` as its first line and the function's name as its first argument.
+ */
+import { LIMITS } from '../../base/limits.js';
+import type { RegistryEntry } from '../../cluster/membership/registry.js';
+import { Interpreter } from '../../lua/interpreter.js';
+import { Stopped } from '../../lua/machine.js';
+import { CompileError } from '../../lua/syntax.js';
+import { LuaError } from '../../lua/values.js';
+import type { NodeRegistry } from '../../service/node-registry.js';
+import { CommandError } from '../exec/command.js';
+import { LIBRARY_SHEBANG } from '../scripts/shebang.js';
+import type { Libraries, Library, LibraryFunction, LoadPolicy } from './library.js';
+import { INVALID_NAME, NAME, registerFunctions } from './registration.js';
+
+const PREFIX = 'function:';
+/** The top level also runs at every call, within the budget of that call. */
+const LOAD_BOUNDS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptMemoryBytes / 2 };
+
+export class FunctionLibraries implements Libraries {
+  private readonly registry: NodeRegistry;
+  private parsedFrom: NodeRegistry['entries'] | undefined;
+  private libraries: readonly Library[] = [];
+  private functions: ReadonlyMap<string, LibraryFunction> = new Map();
+
+  constructor(registry: NodeRegistry) {
+    this.registry = registry;
+  }
+
+  get all(): readonly Library[] {
+    this.refresh();
+    return this.libraries;
+  }
+
+  find(name: string): LibraryFunction | undefined {
+    this.refresh();
+    return this.functions.get(name.toLowerCase());
+  }
+
+  async load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]> {
+    const added = codes.map(parseLibrary);
+    const names = added.map(({ name }) => name);
+    await this.registry.update(() => {
+      const others = this.all.filter(({ name }) => !names.includes(name));
+      indexFunctions([...(policy === 'flush' ? [] : policy === 'replace' ? others : this.all), ...added]);
+      const removed = policy === 'flush' ? others.map(({ name }) => ({ name, code: '' })) : [];
+      return [...removed, ...added].map(({ name, code }): RegistryEntry => [PREFIX + name, code]);
+    });
+    return names;
+  }
+
+  delete(name: string): Promise<void> {
+    return this.registry.update(() => {
+      if (!this.registry.entries.has(PREFIX + name)) throw new CommandError('ERR Library not found');
+      return [[PREFIX + name, '']];
+    });
+  }
+
+  private refresh(): void {
+    const { entries } = this.registry;
+    if (entries === this.parsedFrom) return;
+    const known = new Map(this.libraries.map((library) => [library.code, library]));
+    this.libraries = [...entries].flatMap(([name, code]) =>
+      name.startsWith(PREFIX) ? (known.get(code) ?? parseLibrary(code)) : [],
+    );
+    this.functions = indexFunctions(this.libraries);
+    this.parsedFrom = entries;
+  }
+}
+
+/** @throws CommandError if two libraries or functions have the same name. */
+function indexFunctions(libraries: readonly Library[]): ReadonlyMap<string, LibraryFunction> {
+  const names = new Set<string>();
+  const functions = new Map<string, LibraryFunction>();
+  for (const library of libraries) {
+    if (names.has(library.name)) throw new CommandError(`ERR Library '${library.name}' already exists`);
+    names.add(library.name);
+    for (const each of library.functions) {
+      if (functions.has(each.name.toLowerCase())) throw new CommandError(`ERR Function ${each.name} already exists`);
+      functions.set(each.name.toLowerCase(), each);
+    }
+  }
+  return functions;
+}
+
+/** @throws CommandError */
+export function parseLibrary(code: string): Library {
+  if (code.length > LIMITS.maxScriptBytes)
+    throw new CommandError(`ERR the library has ${code.length} bytes, at most ${LIMITS.maxScriptBytes} are allowed`);
+  const name = libraryNameIn(code);
+  const source = LIBRARY_SHEBANG + code.slice(code.indexOf('\n') + 1);
+  const text = Buffer.from(source, 'latin1');
+  const interpreter = new Interpreter();
+  try {
+    const registered = [...registerFunctions(interpreter, interpreter.compile(source), LOAD_BOUNDS).values()];
+    if (registered.length === 0) throw new CommandError('ERR No functions registered');
+    return { name, code, functions: registered.map(({ callback: _compiled, ...facts }) => ({ ...facts, text })) };
+  } catch (error) {
+    if (error instanceof CompileError) throw new CommandError(`ERR Error compiling function: ${error.message}`);
+    if (error instanceof Stopped || error instanceof RangeError)
+      throw new CommandError('ERR FUNCTION LOAD timeout: the library takes too much time or memory');
+    if (error instanceof LuaError) throw new CommandError(`ERR Error registering functions: ${error.message}`);
+    throw error;
+  }
+}
+
+function libraryNameIn(code: string): string {
+  if (!code.startsWith('#!')) throw new CommandError('ERR Missing library metadata');
+  if (!code.includes('\n')) throw new CommandError('ERR Invalid library metadata');
+  const [engine = '', ...options] = code.slice(2, code.indexOf('\n')).trimEnd().split(/\s+/);
+  const unknown = options.find((option) => !/^name=/i.test(option));
+  if (unknown !== undefined) throw new CommandError(`ERR Invalid metadata value given: ${unknown}`);
+  if (options.length > 1) throw new CommandError('ERR Invalid metadata value, name argument was given multiple times');
+  const name = options[0]?.slice('name='.length).replace(/^(["'])(.*)\1$/, '$2');
+  if (name === undefined) throw new CommandError('ERR Library name was not given');
+  if (!NAME.test(name)) throw new CommandError(`ERR ${INVALID_NAME}`);
+  if (engine.toLowerCase() !== 'lua') throw new CommandError(`ERR Engine '${engine}' not found`);
+  return name;
+}

@@ -1,0 +1,28 @@
+/** Describes the function libraries of a cluster. */
+
+export interface LibraryFunction {
+  readonly name: string;
+  readonly description: string | undefined;
+  readonly flags: readonly string[];
+  /** The library as a script. */
+  readonly text: Buffer;
+}
+
+export interface Library {
+  readonly name: string;
+  /** The source as it was loaded, in Latin-1. */
+  readonly code: string;
+  readonly functions: readonly LibraryFunction[];
+}
+
+/** What happens to the existing libraries: a common name is an error, is replaced, or all of them are deleted. */
+export type LoadPolicy = 'append' | 'replace' | 'flush';
+
+export interface Libraries {
+  readonly all: readonly Library[];
+  /** Finds a function by its name, in any case. */
+  find(name: string): LibraryFunction | undefined;
+  /** Adds all libraries, or none. Resolves with their names. */
+  load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]>;
+  delete(name: string): Promise<void>;
+}

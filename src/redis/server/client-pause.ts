@@ -1,0 +1,78 @@
+/**
+ * Holds back Redis commands during CLIENT PAUSE. The plain port presents one server, so a pause applies to all nodes. It
+ * is an entry of the registry, which holds when the pause of writes ends and when that of all commands does.
+ */
+import type { NodeRegistry } from '../../service/node-registry.js';
+import type { CommandFacts } from '../exec/command-facts.js';
+
+const ENTRY = 'client-pause';
+/** A pause outlives restarts, so an administrator must always be able to log in and end it. */
+const NEVER_PAUSED = new Set(['client', 'auth', 'hello', 'quit']);
+const MAY_WRITE = new Set(['eval', 'evalsha', 'fcall', 'publish', 'spublish', 'pfcount']);
+const WRITES_LIBRARIES = /^(?:load|delete|flush|restore)$/i;
+const LONGEST_TIMER_MS = 2 ** 31 - 1;
+
+interface Call {
+  readonly command: CommandFacts;
+  readonly args: readonly Buffer[];
+}
+
+function mayWrite({ command: { name, flags }, args }: Call): boolean {
+  return (
+    flags.includes('write') || MAY_WRITE.has(name) || (name === 'function' && WRITES_LIBRARIES.test(String(args[0])))
+  );
+}
+
+export class ClientPause {
+  /** The commands that are paused now. Callers only read it. */
+  mode: 'write' | 'all' | undefined;
+  private readonly registry: NodeRegistry;
+  private timer: NodeJS.Timeout | undefined;
+  private waiters: (() => void)[] = [];
+
+  constructor(registry: NodeRegistry) {
+    this.registry = registry;
+    registry.subscribe(() => this.refresh());
+    this.refresh();
+  }
+
+  /** A pause in effect is never shortened or weakened. */
+  begin(mode: 'write' | 'all', durationMs: number): Promise<void> {
+    return this.registry.update(() => {
+      const [writesMs = 0, allMs = 0] = this.endTimes;
+      const endMs = Date.now() + durationMs;
+      return [[ENTRY, `${Math.max(writesMs, endMs)} ${mode === 'all' ? Math.max(allMs, endMs) : allMs}`]];
+    });
+  }
+
+  end(): Promise<void> {
+    return this.registry.update(() => [[ENTRY, '']]);
+  }
+
+  /** @param queued The commands of the connection's open transaction, which wait together at its EXEC. */
+  holds(call: Call, queued: readonly Call[] | undefined): boolean {
+    const { mode } = this;
+    const { name } = call.command;
+    if (mode === undefined || NEVER_PAUSED.has(name)) return false;
+    return mode === 'all' || (queued === undefined ? mayWrite(call) : name === 'exec' && queued.some(mayWrite));
+  }
+
+  /** Resolves when the mode may have changed. */
+  untilChanged(): Promise<void> {
+    return new Promise((resolve) => this.waiters.push(resolve));
+  }
+
+  private get endTimes(): readonly number[] {
+    return this.registry.entries.get(ENTRY)?.split(' ').map(Number) ?? [];
+  }
+
+  private refresh(): void {
+    const [writesMs = 0, allMs = 0] = this.endTimes;
+    const nowMs = Date.now();
+    this.mode = allMs > nowMs ? 'all' : writesMs > nowMs ? 'write' : undefined;
+    clearTimeout(this.timer);
+    const leftMs = (this.mode === 'all' ? allMs : writesMs) - nowMs;
+    if (leftMs > 0) this.timer = setTimeout(() => this.refresh(), Math.min(leftMs, LONGEST_TIMER_MS)).unref();
+    for (const resume of this.waiters.splice(0)) resume();
+  }
+}

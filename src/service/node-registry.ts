@@ -1,0 +1,90 @@
+/**
+ * Holds this node's copy of the cluster's registry (cluster/membership/registry.ts), and changes it through the leader.
+ * A change resolves once every node that answers in time has applied it, so that a client may continue at any of them.
+ */
+import { randomUUID } from 'node:crypto';
+import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import {
+  EMPTY_REGISTRY,
+  type Registry,
+  type RegistryChange,
+  type RegistryEntry,
+} from '../cluster/membership/registry.js';
+
+const MOST_TRIES = 20;
+
+export interface NodeRegistryDeps {
+  /** Resolves with false if another change came first. */
+  readonly propose: (change: RegistryChange) => Promise<boolean>;
+  /** Resolves when the other nodes have this revision, or have not answered in time. */
+  readonly untilOthersHave: (revision: number) => Promise<void>;
+}
+
+export class NodeRegistry {
+  private readonly deps: NodeRegistryDeps;
+  private readonly listeners = new Set<() => void>();
+  private registry = EMPTY_REGISTRY;
+  private values: ReadonlyMap<string, string> = new Map();
+  private lastUpdate: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: NodeRegistryDeps) {
+    this.deps = deps;
+  }
+
+  /** The values by name. The map is replaced at each change. */
+  get entries(): ReadonlyMap<string, string> {
+    return this.values;
+  }
+
+  onApplied(registry: Registry = EMPTY_REGISTRY): void {
+    if (registry.revision === this.registry.revision) return;
+    this.registry = registry;
+    this.values = new Map(registry.entries);
+    for (const listener of this.listeners) listener();
+  }
+
+  /** Calls `listener` after each change, until the returned function is called. */
+  subscribe(listener: () => void): () => void {
+    this.listeners.add(listener);
+    return () => void this.listeners.delete(listener);
+  }
+
+  /** Resolves with false if this node has not applied the revision in time. */
+  untilRevision(revision: number): Promise<boolean> {
+    if (this.registry.revision >= revision) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      const settle = (): void => {
+        clearTimeout(timer);
+        unsubscribe();
+        resolve(this.registry.revision >= revision);
+      };
+      const timer = setTimeout(settle, LIMITS.defaultRequestTimeoutMs).unref();
+      const unsubscribe = this.subscribe(() => this.registry.revision >= revision && settle());
+    });
+  }
+
+  /** @param plan Returns the entries to change, given the current ones. It may throw, and is called again after a conflict. */
+  update(plan: () => readonly RegistryEntry[]): Promise<void> {
+    // The changes of one node would only conflict with each other.
+    const run = (): Promise<void> => this.updateNow(plan);
+    const update = this.lastUpdate.then(run, run);
+    this.lastUpdate = update;
+    return update;
+  }
+
+  private async updateNow(plan: () => readonly RegistryEntry[]): Promise<void> {
+    for (let tries = 0; tries < MOST_TRIES; tries++) {
+      const { revision } = this.registry;
+      const entries = plan().filter(([name, value]) => value !== (this.values.get(name) ?? ''));
+      const isApplied = await this.deps.propose({ revision, changeId: randomUUID(), entries });
+      const isCurrent = await this.untilRevision(revision + 1);
+      if (isApplied) return this.deps.untilOthersHave(revision + 1);
+      if (!isCurrent) break;
+    }
+    throw new DcacheError(
+      'OVERLOADED',
+      'this node is behind the changes of other clients; nothing was changed, try again',
+    );
+  }
+}

@@ -1,0 +1,17 @@
+import { applyRegistryChange, EMPTY_REGISTRY } from '../../src/cluster/membership/registry.js';
+import { NodeRegistry, type NodeRegistryDeps } from '../../src/service/node-registry.js';
+
+/** Returns the registries of two nodes, which learn of a change one event-loop iteration after their leader. */
+export function fakeRegistries(): readonly [NodeRegistry, NodeRegistry] {
+  let atLeader = EMPTY_REGISTRY;
+  const deps: NodeRegistryDeps = {
+    propose(change) {
+      atLeader = applyRegistryChange(atLeader, change);
+      setImmediate(() => nodes.forEach((node) => node.onApplied(atLeader)));
+      return Promise.resolve(atLeader.changeId === change.changeId);
+    },
+    untilOthersHave: () => Promise.resolve(),
+  };
+  const nodes = [new NodeRegistry(deps), new NodeRegistry(deps)] as const;
+  return nodes;
+}
