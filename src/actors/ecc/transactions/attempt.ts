@@ -17,6 +17,7 @@ import {
   type ScriptEngine,
 } from '../../../store/scripts.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
+import { replyForCoordinator, snapshotForCoordinator, writeForOwner } from './clock-skew.js';
 import { FetchedKeys } from './fetched-keys.js';
 import { readSnapshot } from './key-snapshots.js';
 import {
@@ -100,7 +101,7 @@ export class Attempt {
     const mayUseReserve = run.answers.every((answer) => answer.mayUseReserve);
     for (const write of run.writes) {
       const part = this.partOf(write.key);
-      part.writes.push(onOwnersClock(write, part.skewMs));
+      part.writes.push(writeForOwner(write, part.skewMs));
       part.mayUseReserve = mayUseReserve;
     }
     for (const { events = [] } of run.answers) for (const event of events) this.partOf(event.key).events.push(event);
@@ -222,14 +223,11 @@ export class Attempt {
     part.token = token;
     for (const read of reads) {
       if (read.type === 'get') {
-        this.keys.onReply(read, body.lengthAndBytes());
+        this.keys.onReply(read, replyForCoordinator(read, body.lengthAndBytes(), part.skewMs));
         continue;
       }
       const found = readSnapshot(body);
-      if (found === undefined) continue;
-      const { expiresAtMs } = found;
-      const isExact = expiresAtMs === null || part.skewMs === 0;
-      this.keys.onFound(read.key, isExact ? found : { ...found, expiresAtMs: expiresAtMs - part.skewMs });
+      if (found !== undefined) this.keys.onFound(read.key, snapshotForCoordinator(found, part.skewMs));
     }
   }
 
@@ -261,12 +259,6 @@ export class Attempt {
 
 function isWritten({ writes, events }: Part): boolean {
   return writes.length + events.length > 0;
-}
-
-/** Converts an expiry time, so that a TTL keeps its length on a node whose clock differs. */
-function onOwnersClock(write: KeyRequest, skewMs: number): KeyRequest {
-  if (skewMs === 0 || !('lifetime' in write) || write.lifetime.type !== 'until') return write;
-  return { ...write, lifetime: { type: 'until', atMs: Math.max(1, write.lifetime.atMs + skewMs) } };
 }
 
 /** Rejects only when no message is in flight any more, so that an abort cannot overtake one. */

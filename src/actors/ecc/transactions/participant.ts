@@ -18,7 +18,7 @@ import { snapshotOf, trySnapshotOfString, writeSnapshot } from './key-snapshots.
 import type { Grant, GrantedKey } from './lock-table.js';
 import { beginResponse, decodeMessage, type Effects, type Message, type MessageOf, NO_EFFECTS } from './messages.js';
 import type { PartitionLocks } from './partition-locks.js';
-import { encodeRecord, type Intent, planIntent } from './records.js';
+import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './records.js';
 import { QUERY_AFTER_MS, type Resolver } from './resolver.js';
 import { type RequestSteps, tooLarge } from './transaction-deps.js';
 
@@ -152,11 +152,11 @@ export class Participant {
   private onPrepare(pending: PendingRequest, key: Uint8Array, grant: Grant, effects: Effects, nowMs: number): void {
     const { partition, service } = this.deps;
     const { primary, holds } = partition;
-    const { onPrepare, onCommit, onAbort } = planIntent(effects, grant.keys);
+    const { patchedKeys, onPrepare, onCommit, onAbort } = planIntent(effects, grant.keys);
     const write = asWrite(key, { ...onCommit, writes: [...onPrepare, ...onCommit.writes] });
     const granted = [...grant.keys.values()];
     const keys = granted.map((each) => each.key);
-    const intent: Intent = { type: 'intent', homeKey: grant.homeKey, keys, onCommit, onAbort };
+    const intent: Intent = { type: 'intent', homeKey: grant.homeKey, keys, patchedKeys, onCommit, onAbort };
     const bytes = encodeRecord(intent);
     // Members hold the intent in their log and as a note.
     if (!this.deps.steps.hasSegments(pending, write) || !this.admits(pending, write, nowMs, 2 * bytes.length)) return;
@@ -207,7 +207,9 @@ export class Participant {
     let index = token.serial;
     // Even without an intent, only an entry of its own proves that this node is not a deposed primary.
     if (token.epoch !== transactions.epoch) {
-      const write = asWrite(key, (type === 'commit' ? intent?.onCommit : intent?.onAbort) ?? NO_EFFECTS);
+      const isMissing = (patched: Uint8Array): boolean => primary.store.lookUp(patched, nowMs) === 'miss';
+      const effects = intent && (type === 'commit' ? effectsOfCommit(intent, isMissing) : intent.onAbort);
+      const write = asWrite(key, effects ?? NO_EFFECTS);
       if (!steps.hasSegments(pending, write)) return;
       index = this.logAnnounced(write, nowMs, () => primary.setNote(intent === undefined ? NO_NOTE : id, undefined));
       if (grant !== undefined) locks.table.release(grant);

@@ -1,7 +1,7 @@
 /**
  * Defines what a partition logs for a transaction, as the note with its id (replication/notes.ts):
  *
- *   intent        := 0 home key, locked keys, effects of a commit, effects of an abort
+ *   intent        := 0 home key, locked keys, patched keys, effects of a commit, effects of an abort
  *   commit record := 1 one key of each participant
  */
 import { ByteReader } from '../../../base/byte-reader.js';
@@ -14,6 +14,8 @@ export interface Intent {
   readonly type: 'intent';
   readonly homeKey: Uint8Array;
   readonly keys: readonly Uint8Array[];
+  /** The existing strings of which the commit overwrites a part. */
+  readonly patchedKeys: readonly Uint8Array[];
   readonly onCommit: Effects;
   readonly onAbort: Effects;
 }
@@ -28,6 +30,7 @@ export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
   if (record.type === 'commit') writeKeys(writer, record.participants);
   else {
     writeKeys(writer.lengthAndBytes(record.homeKey), record.keys);
+    writeKeys(writer, record.patchedKeys);
     writeEffects(writer, record.onCommit);
     writeEffects(writer, record.onAbort);
   }
@@ -38,8 +41,8 @@ export function encodeRecord(record: Intent | CommitRecord): Uint8Array {
 export function decodeRecord(bytes: Uint8Array): Intent | CommitRecord {
   const reader = new ByteReader(bytes);
   if (reader.uint8() === 1) return { type: 'commit', participants: readKeys(reader) };
-  const [homeKey, keys] = [reader.lengthAndBytes(), readKeys(reader)];
-  return { type: 'intent', homeKey, keys, onCommit: readEffects(reader), onAbort: readEffects(reader) };
+  const [homeKey, keys, patchedKeys] = [reader.lengthAndBytes(), readKeys(reader), readKeys(reader)];
+  return { type: 'intent', homeKey, keys, patchedKeys, onCommit: readEffects(reader), onAbort: readEffects(reader) };
 }
 
 /**
@@ -50,7 +53,7 @@ export function decodeRecord(bytes: Uint8Array): Intent | CommitRecord {
 export function planIntent(
   effects: Effects,
   seen: ReadonlyMap<string, SeenKey>,
-): Pick<Intent, 'onCommit' | 'onAbort'> & { readonly onPrepare: readonly KeyRequest[] } {
+): Pick<Intent, 'patchedKeys' | 'onCommit' | 'onAbort'> & { readonly onPrepare: readonly KeyRequest[] } {
   /** The writes that restore the suspended TTLs, by the key that has the value before and after the effects. */
   const before = new Map<string, KeyRequest>();
   const after = new Map<string, KeyRequest>();
@@ -70,8 +73,25 @@ export function planIntent(
     if (from !== undefined && restore !== undefined) after.set(target, { ...restore, key: write.key });
   }
   return {
+    patchedKeys: patchedKeysIn(effects, seen),
     onPrepare: [...before.values()].map(({ key }) => ({ type: 'expire', key, lifetime: FOREVER })),
     onCommit: { ...effects, writes: [...effects.writes, ...after.values()] },
     onAbort: { ...NO_EFFECTS, writes: [...before.values()] },
   };
+}
+
+function patchedKeysIn({ writes }: Effects, seen: ReadonlyMap<string, SeenKey>): readonly Uint8Array[] {
+  if (!writes.some(({ type }) => type === 'overwrite')) return [];
+  const keys = new Map<string, Uint8Array>();
+  for (const { type, key } of writes)
+    if (type === 'overwrite' && (seen.get(toLatin1(key))?.version ?? 0) > 0) keys.set(toLatin1(key), key);
+  for (const { type, key } of writes) if (type === 'set' || type === 'delete') keys.delete(toLatin1(key));
+  return [...keys.values()];
+}
+
+/** A lock does not prevent eviction, and a patch must not recreate an evicted string from zeros (I43 d). */
+export function effectsOfCommit({ patchedKeys, onCommit }: Intent, isMissing: (key: Uint8Array) => boolean): Effects {
+  if (patchedKeys.length === 0) return onCommit;
+  const evicted = new Set(patchedKeys.filter(isMissing).map((key) => toLatin1(key)));
+  return { ...onCommit, writes: onCommit.writes.filter(({ key }) => !evicted.has(toLatin1(key))) };
 }
