@@ -93,6 +93,18 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await writer.get('paused')).toBe('1');
   });
 
+  test('a paused write is dropped when its client disconnects', async () => {
+    const writer = connect();
+    const isWaiting = async (): Promise<boolean> => (await redis.info('clients')).includes('blocked_clients:1');
+    await redis.client('PAUSE', 3_600_000, 'WRITE');
+    const written = Promise.allSettled([writer.decr('abandoned')]);
+    await until('the write has arrived', isWaiting);
+    writer.disconnect();
+    await until('the connection is closed', async () => !(await isWaiting()));
+    await redis.client('UNPAUSE');
+    expect([await written, await redis.incr('abandoned')]).toMatchObject([[{ status: 'rejected' }], 1]);
+  });
+
   test.each([
     [1, 3],
     [9, 1_100],

@@ -9,8 +9,8 @@ const TYPES: readonly string[] = ['normal', 'master', 'primary', 'replica', 'sla
 /** The flags that Valkey knows. */
 const FLAGS = /^[ABEIMNOPRSTUbcdeirtux]*$/;
 
-export function flagsOf({ isListening, wait, transaction, tracking, isNoTouch }: RedisClient): string {
-  const flags = [isListening && 'P', wait && 'b', transaction && 'x', tracking && 't', isNoTouch && 'T'];
+export function flagsOf({ isListening, isBlocked, transaction, tracking, isNoTouch }: RedisClient): string {
+  const flags = [isListening && 'P', isBlocked && 'b', transaction && 'x', tracking && 't', isNoTouch && 'T'];
   return flags.filter(Boolean).join('') || 'N';
 }
 

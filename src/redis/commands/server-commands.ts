@@ -257,7 +257,7 @@ export const PROCESS_SECTIONS: Sections = {
   clients: ({ others, node }) => ({
     connected_clients: others.size,
     maxclients: node.maxClients,
-    blocked_clients: [...others].filter(({ wait }) => wait !== undefined).length,
+    blocked_clients: [...others].filter(({ isBlocked }) => isBlocked).length,
     pubsub_clients: [...others].filter(({ isListening }) => isListening).length,
   }),
 };

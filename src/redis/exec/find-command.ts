@@ -71,7 +71,7 @@ function runsWhileLoading({ name, flags }: Command): boolean {
 }
 
 const BY_CLUSTER = new Set(
-  'eval evalsha eval_ro evalsha_ro fcall fcall_ro function select exec flushall flushdb move copy'.split(' '),
+  'eval evalsha eval_ro evalsha_ro fcall fcall_ro function script select exec flushall flushdb move copy'.split(' '),
 );
 
 /**
@@ -80,7 +80,9 @@ const BY_CLUSTER = new Set(
  * leave a job half done. A command also waits for the feature that it needs.
  */
 export function comesTooEarly({ authContext, node }: RedisClient, { name, needs }: Command): boolean {
-  return authContext.mustWait ? BY_CLUSTER.has(name) : needs !== undefined && !node.service.features[needs];
+  // The RPC server checks the other features, but cannot see which commands a program contains.
+  if (authContext.mustWait) return BY_CLUSTER.has(name) || needs === 'valkey9Commands';
+  return needs !== undefined && !node.service.features[needs];
 }
 
 /**
@@ -89,24 +91,32 @@ export function comesTooEarly({ authContext, node }: RedisClient, { name, needs 
  */
 export async function onceCaughtUp(
   client: RedisClient,
-  { name, needs }: Command,
+  command: Command,
   run: () => Reply | Promise<Reply>,
 ): Promise<Reply> {
   const { service } = client.node;
-  if (needs !== undefined) {
-    await service.access.untilKnown();
-    await service.untilFeature(needs);
-    if (!service.features[needs]) throw missingCommandError(needs, name);
-    return run();
-  }
+  const { name, needs } = command;
   try {
     await service.access.untilKnown();
   } catch (error) {
-    client.cutOff();
+    if (needs === undefined) client.cutOff();
     throw error;
   }
-  await service.untilFeature('databases');
+  await service.untilFeature(needs ?? 'databases');
+  authorize(client, command);
+  if (needs !== undefined && !service.features[needs]) throw missingCommandError(needs, name);
   return run();
+}
+
+/** Repeats the check of the role for a command that has waited, since the users were unknown or may have changed. */
+export function authorize(client: RedisClient, command: Command): void {
+  const role = roleOf(command);
+  try {
+    if (role !== undefined) client.authContext.may(role);
+  } catch (error) {
+    if (client.transaction !== undefined) client.transaction.isBroken = true;
+    throw error;
+  }
 }
 
 function unknownCommand({ node }: RedisClient, [name, ...args]: readonly Buffer[]): string {

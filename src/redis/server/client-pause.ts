@@ -28,7 +28,7 @@ export class ClientPause {
   mode: 'write' | 'all' | undefined;
   private readonly registry: NodeRegistry;
   private timer: NodeJS.Timeout | undefined;
-  private waiters: (() => void)[] = [];
+  private readonly waiters = new Set<() => void>();
 
   constructor(registry: NodeRegistry) {
     this.registry = registry;
@@ -57,9 +57,13 @@ export class ClientPause {
     return mode === 'all' || (queued === undefined ? mayWrite(call) : name === 'exec' && queued.some(mayWrite));
   }
 
-  /** Resolves when the mode may have changed. */
-  untilChanged(): Promise<void> {
-    return new Promise((resolve) => this.waiters.push(resolve));
+  /** Calls `listener` once: when the mode may have changed, or when the returned function is called. */
+  onceChanged(listener: () => void): () => void {
+    const resume = (): void => {
+      if (this.waiters.delete(resume)) listener();
+    };
+    this.waiters.add(resume);
+    return resume;
   }
 
   private get endTimes(): readonly number[] {
@@ -73,6 +77,6 @@ export class ClientPause {
     clearTimeout(this.timer);
     const leftMs = (this.mode === 'all' ? allMs : writesMs) - nowMs;
     if (leftMs > 0) this.timer = setTimeout(() => this.refresh(), Math.min(leftMs, LONGEST_TIMER_MS)).unref();
-    for (const resume of this.waiters.splice(0)) resume();
+    for (const resume of [...this.waiters]) resume();
   }
 }

@@ -141,6 +141,8 @@ export class RedisClient {
   hangUp: () => void = () => undefined;
   /** Set while a command is blocked on a key. */
   wait: Wait<Reply> | undefined;
+  /** Set while a command waits for the end of CLIENT PAUSE. */
+  resumePaused: (() => void) | undefined;
   /** Notifies the connection that a command has blocked or unblocked. The connection sets this. */
   onWait: (waits: boolean) => void = () => undefined;
   /** Closes the connection immediately. The connection sets this. */
@@ -216,6 +218,10 @@ export class RedisClient {
       push: (bytes) => this.push(bytes),
     });
     return this.subscriptions;
+  }
+
+  get isBlocked(): boolean {
+    return (this.wait ?? this.resumePaused) !== undefined;
   }
 
   /** Whether the client has any subscriptions. */

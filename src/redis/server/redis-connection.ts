@@ -15,7 +15,7 @@ import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { readSocket, type SocketReader } from '../../net/socket-reads.js';
 import { enqueue } from '../commands/transaction-commands.js';
 import { type Command, CommandError, mustBeBarrier } from '../exec/command.js';
-import { comesTooEarly, findCommand, onceCaughtUp } from '../exec/find-command.js';
+import { authorize, comesTooEarly, findCommand, onceCaughtUp } from '../exec/find-command.js';
 import { inDatabase, inDatabasePaced } from '../exec/key-arguments.js';
 import { Pace } from '../exec/pacing.js';
 import { runCommand, startCommand } from '../exec/run-command.js';
@@ -166,7 +166,7 @@ export class RedisConnection implements Holder, SocketReader {
     this.isBeginning = false;
     if (isHeldUp) {
       // Reading the socket detects whether a blocked client has disconnected.
-      if (this.client.wait === undefined || this.parser.heldBytes > FREE_BYTES) this.socket.pause();
+      if (!this.client.isBlocked || this.parser.heldBytes > FREE_BYTES) this.socket.pause();
       return;
     }
     this.flushSoon();
@@ -195,9 +195,10 @@ export class RedisConnection implements Holder, SocketReader {
     if (places.length > 1) this.goOnLater();
   }
 
-  /** Cancels a blocked command, so that nothing is popped for a client that is gone or must switch to another node. */
+  /** Cancels a blocked or paused command, so that nothing is changed for a client that is gone or must switch to another node. */
   private endWait(): void {
     this.client.wait?.stop(HUNG_UP);
+    this.client.resumePaused?.();
   }
 
   /** Starts the parsed requests. Returns false if some may not start yet. */
@@ -436,12 +437,19 @@ export class RedisConnection implements Holder, SocketReader {
     database: number,
   ): Promise<Reply | undefined> {
     while (this.isPaused(command, words)) {
+      if (this.isEnding || this.inputEnded) {
+        this.cutOff();
+        return HUNG_UP;
+      }
       // Paused commands must leave capacity for the one that ends the pause.
       this.shared.inProgress--;
       this.shared.onAnswered();
-      await this.client.node.pause.untilChanged();
+      this.socket.resume();
+      await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
+      this.client.resumePaused = undefined;
+      this.socket.pause();
       this.shared.inProgress++;
-      if (this.socket.destroyed) return HUNG_UP;
+      authorize(this.client, command);
     }
     return this.runOrQueue(
       place,

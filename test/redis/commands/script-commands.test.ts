@@ -143,3 +143,24 @@ test('a node that has just started runs no script as for the version that its lo
     await starting.close();
   }
 });
+
+const ADMIN = { name: 'admin', role: 'admin', prefixes: [], passwords: [], needsNoPassword: false } as const;
+
+test.each([
+  ['HSETEX h EX 100 FIELDS 1 f v', [], /^-.*hsetex/i],
+  ['FUNCTION DUMP', [ADMIN], /^-NOAUTH/],
+  ['SCRIPT SHOW 0', [ADMIN], /^-NOAUTH/],
+])('a node that has just started refuses %s once it knows the version and the users', async (line, users, refusal) => {
+  const [unknown, cache] = [new Access(undefined, false), new EmptyCache()];
+  const starting = await FakeRedisPort.open((wanted) => Promise.resolve(cache.answer(wanted)), unknown);
+  try {
+    starting.cache.clusterVersion = 8;
+    const early = await starting.connect();
+    early.send(Buffer.concat([request('PING'), request(...line.split(' '))]));
+    await early.reply();
+    unknown.setUsers(users);
+    expect(await early.reply()).toMatch(refusal);
+  } finally {
+    await starting.close();
+  }
+});
