@@ -221,8 +221,9 @@ export class NodeAdmin implements ClusterAdmin {
   /** A node that is down or slow gets the change from the log later, so its failure is not that of the change. */
   private async untilOthersHave(revision: number): Promise<void> {
     const { plane, config, dialer } = this.deps;
-    const others = (plane.currentView?.members ?? []).filter(
-      ({ nodeId, clientAddress }) => nodeId !== config.nodeId && clientAddress !== '',
+    const { members = [], missing = [] } = plane.currentView ?? {};
+    const others = members.filter(
+      ({ nodeId, clientAddress }) => nodeId !== config.nodeId && clientAddress !== '' && !missing.includes(nodeId),
     );
     await Promise.allSettled(
       others.map(({ clientAddress }) => awaitRegistry(clientAddress, revision, LIMITS.defaultRequestTimeoutMs, dialer)),

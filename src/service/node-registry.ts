@@ -67,19 +67,20 @@ export class NodeRegistry {
   /** @param plan Returns the entries to change, given the current ones. It may throw, and is called again after a conflict. */
   update(plan: () => readonly RegistryEntry[]): Promise<void> {
     // The changes of one node would only conflict with each other.
-    const run = (): Promise<void> => this.updateNow(plan);
+    const run = (): Promise<number> => this.updateNow(plan);
     const update = this.lastUpdate.then(run, run);
     this.lastUpdate = update;
-    return update;
+    return update.then(this.deps.untilOthersHave);
   }
 
-  private async updateNow(plan: () => readonly RegistryEntry[]): Promise<void> {
+  /** Resolves with the new revision. */
+  private async updateNow(plan: () => readonly RegistryEntry[]): Promise<number> {
     for (let tries = 0; tries < MOST_TRIES; tries++) {
       const { revision } = this.registry;
       const entries = plan().filter(([name, value]) => value !== (this.values.get(name) ?? ''));
       const isApplied = await this.deps.propose({ revision, changeId: randomUUID(), entries });
       const isCurrent = await this.untilRevision(revision + 1);
-      if (isApplied) return this.deps.untilOthersHave(revision + 1);
+      if (isApplied) return revision + 1;
       if (!isCurrent) break;
     }
     throw new DcacheError(

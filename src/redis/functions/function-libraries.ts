@@ -17,6 +17,9 @@ import { INVALID_NAME, NAME, registerFunctions } from './registration.js';
 const PREFIX = 'function:';
 /** The top level also runs at every call, within the budget of that call. */
 const LOAD_BOUNDS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptMemoryBytes / 2 };
+/** Every node loads all libraries in one event-loop iteration, so their total cost is limited too. */
+const MOST_TOTAL_STEPS = 4 * LIMITS.maxScriptSteps;
+const INTERPRETER_STEPS = 4_000;
 
 export class FunctionLibraries implements Libraries {
   private readonly registry: NodeRegistry;
@@ -39,11 +42,17 @@ export class FunctionLibraries implements Libraries {
   }
 
   async load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]> {
-    const added = codes.map(parseLibrary);
+    const added: Library[] = [];
+    for (const code of codes) {
+      added.push(parseLibrary(code));
+      checkTotalSteps(added);
+    }
     const names = added.map(({ name }) => name);
     await this.registry.update(() => {
       const others = this.all.filter(({ name }) => !names.includes(name));
-      indexFunctions([...(policy === 'flush' ? [] : policy === 'replace' ? others : this.all), ...added]);
+      const result = [...(policy === 'flush' ? [] : policy === 'replace' ? others : this.all), ...added];
+      indexFunctions(result);
+      checkTotalSteps(result);
       const removed = policy === 'flush' ? others.map(({ name }) => ({ name, code: '' })) : [];
       return [...removed, ...added].map(({ name, code }): RegistryEntry => [PREFIX + name, code]);
     });
@@ -67,6 +76,13 @@ export class FunctionLibraries implements Libraries {
     this.functions = indexFunctions(this.libraries);
     this.parsedFrom = entries;
   }
+}
+
+function checkTotalSteps(libraries: readonly Library[]): void {
+  if (libraries.reduce((sum, { loadSteps }) => sum + loadSteps, 0) > MOST_TOTAL_STEPS)
+    throw new CommandError(
+      'ERR the libraries together take too long to load; delete some, or shorten their top-level code',
+    );
 }
 
 /** @throws CommandError if two libraries or functions have the same name. */
@@ -95,7 +111,13 @@ export function parseLibrary(code: string): Library {
   try {
     const registered = [...registerFunctions(interpreter, interpreter.compile(source), LOAD_BOUNDS).values()];
     if (registered.length === 0) throw new CommandError('ERR No functions registered');
-    return { name, code, functions: registered.map(({ callback: _compiled, ...facts }) => ({ ...facts, text })) };
+    const loadSteps = INTERPRETER_STEPS + LOAD_BOUNDS.steps - interpreter.machine.stepsLeft;
+    return {
+      name,
+      code,
+      loadSteps,
+      functions: registered.map(({ callback: _compiled, ...facts }) => ({ ...facts, text })),
+    };
   } catch (error) {
     if (error instanceof CompileError) throw new CommandError(`ERR Error compiling function: ${error.message}`);
     if (error instanceof Stopped || error instanceof RangeError)

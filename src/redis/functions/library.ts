@@ -12,6 +12,8 @@ export interface Library {
   readonly name: string;
   /** The source as it was loaded, in Latin-1. */
   readonly code: string;
+  /** The interpreter steps that loading it takes. */
+  readonly loadSteps: number;
   readonly functions: readonly LibraryFunction[];
 }
 

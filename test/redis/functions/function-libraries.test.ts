@@ -27,6 +27,13 @@ test('a load that conflicts with that of another node is validated again', async
   expect(one?.all.map(({ name }) => name)).toEqual(['a', 'c']);
 });
 
+test('the total cost of loading the libraries is limited', async () => {
+  const [libraries] = fakeRegistries().map((registry) => new FunctionLibraries(registry));
+  const slow = Array.from({ length: 4_000 }, (_, i) => `${code(`a${i}`, `f${i}`)} for i = 1, 100000 do end`);
+  await expect(libraries?.load(slow, 'append')).rejects.toThrow('together take too long');
+  expect(libraries?.all).toEqual([]);
+});
+
 test.each([
   ['return 1', 'Missing library metadata'],
   ['#!js name=a\n', "Engine 'js' not found"],
