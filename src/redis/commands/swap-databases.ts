@@ -6,6 +6,7 @@ import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import type { Ask } from '../../service/ask.js';
+import { TEMPORARY_MARK } from '../../service/whole-collections.js';
 import { keyIn } from '../../store/databases.js';
 import { keyBeside } from '../collections/put-collection.js';
 import { executeAtomically } from '../exec/atomic-commands.js';
@@ -78,9 +79,29 @@ async function* swapAll(client: RedisClient, ask: Ask, swaps: readonly Swap[]): 
     yield* swapAll(client, ask, swaps.slice(swaps.length >> 1));
   } else {
     countFallback(client, 'rename');
-    for (const [from, to] of swaps.flatMap(movesOf))
-      await inSteps(ask, { from, to, moves: true, replaces: true }, true);
+    for (const swap of swaps) await swapInSteps(ask, swap);
     yield 1;
+  }
+}
+
+/** Swaps values that are too large for a transaction. After a failure, the first value is moved back if its key is free. */
+async function swapInSteps(ask: Ask, [first, second, spare]: Swap): Promise<void> {
+  const move = (from: Buffer, to: Buffer, replaces = true): Promise<unknown> =>
+    inSteps(ask, { from, to, moves: true, replaces }, true);
+  try {
+    for (const [from, to] of movesOf([first, second, spare])) await move(from, to);
+  } catch (error) {
+    if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
+    const isUndone = await move(spare, first, false)
+      .then(() => ask({ type: 'inspect', key: spare }))
+      .then(
+        (left) => left.type === 'inspect' && !left.found,
+        () => false,
+      );
+    if (isUndone) throw error;
+    throw new CommandError(
+      `ERR a value of the first database may remain under its name followed by '${TEMPORARY_MARK}'. The cause: ${error.message}`,
+    );
   }
 }
 
