@@ -24,7 +24,8 @@ export interface ScriptPathDeps {
   readonly unlogged: UnloggedScripts;
   /** Returns the index of the next entry to be applied. */
   nextIndex(): number;
-  readonly read: ReadKey;
+  /** Returns a reader with a fixed time, so that no field expires in the middle of a script. */
+  readonly beginReads: () => ReadKey;
   /** These return the corresponding settings of the store's `MemoryRules`. */
   knowsCollections(): boolean;
   hasLargeElements(): boolean;
@@ -99,7 +100,7 @@ export class ScriptPath {
 
   /** Returns whether the effects of a long script were proposed. */
   private goOnWithLong({ timeMs, clockOffsetMs }: LogTime): boolean {
-    const { engine, read, long, unlogged } = this.deps;
+    const { engine, beginReads, long, unlogged } = this.deps;
     const pending = this.waiting.find(
       (each) =>
         isLongScript(each.request) &&
@@ -110,7 +111,7 @@ export class ScriptPath {
     if (pending === undefined) return false;
     const { request } = pending;
     const done = long.take(pending, request, clockOffsetMs, () =>
-      engine.beginLong(request, read, timeMs - clockOffsetMs),
+      engine.beginLong(request, beginReads(), timeMs - clockOffsetMs),
     );
     if (done === undefined) return false;
     this.waiting = this.waiting.filter((each) => each !== pending);
@@ -171,8 +172,8 @@ export class ScriptPath {
   }
 
   private runTogether({ keys, scripts }: Group, wallMs: number): void {
-    const { engine, read, unlogged } = this.deps;
-    engine.begin(read, wallMs, undefined, this.deps.knowsCollections());
+    const { engine, beginReads, unlogged } = this.deps;
+    engine.begin(beginReads(), wallMs, undefined, this.deps.knowsCollections());
     const answers: KvReply[] = [];
     const events: KeyEvent[] = [];
     let mayUseReserve = true;

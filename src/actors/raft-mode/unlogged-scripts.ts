@@ -14,7 +14,8 @@ export type PendingScript = PendingRequest<ScriptedTransaction>;
 
 export interface UnloggedScriptsDeps {
   readonly engine: ScriptEngine;
-  readonly read: ReadKey;
+  /** Returns a reader with a fixed time, so that no field expires in the middle of a script. */
+  readonly beginReads: () => ReadKey;
   readonly store: KvStore;
   appliedIndex(): number;
   /** Returns the log time as this node's clock estimates it. */
@@ -111,10 +112,10 @@ export class UnloggedScripts {
 
   /** Returns undefined if the script has changes after all. The flag comes from its sender, which may be any release. */
   private runReadOnly({ script, requests }: ScriptedTransaction): KvReply | undefined {
-    const { engine, read, store } = this.deps;
+    const { engine, beginReads, store } = this.deps;
     // Only the log expires keys (I2), so the script's clock stops short of the earliest expiry that is not logged yet.
     const timeMs = Math.max(store.timeMs, Math.min(this.deps.readTimeMs(), store.upkeepDueMs - 1));
-    engine.begin(read, timeMs - store.clockOffsetMs, undefined, store.memoryRules.knowsCollections === true);
+    engine.begin(beginReads(), timeMs - store.clockOffsetMs, undefined, store.memoryRules.knowsCollections === true);
     const { encodedReply, isStopped } = engine.run(script, requests);
     return isStopped || engine.changes().length === 0 ? scriptReply(encodedReply) : undefined;
   }

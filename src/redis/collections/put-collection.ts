@@ -53,7 +53,8 @@ export async function putCollection(
     }
     // It may have had to make room for its own fields.
     if (seen?.fieldCount !== count) throw copyEnded();
-    const commands = [[Buffer.from('rename'), other, key], commandFor(key, lifetime)];
+    const commands =
+      count === 0 ? [[Buffer.from('del'), key]] : [[Buffer.from('rename'), other, key], commandFor(key, lifetime)];
     if (source !== undefined) commands.push([Buffer.from('del'), source.key]);
     const watched = [seen, ...unchanged, ...(source === undefined ? [] : [source])];
     const keys = [key, ...watched.map((each) => each.key)];

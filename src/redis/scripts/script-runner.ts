@@ -249,11 +249,9 @@ export class ScriptRunner implements ScriptEngine {
       effects = { requests: changes, unchanged: writesLargeElements(changes) ? overlay.seen : overlay.dependedOn };
       const isPlainList = isCommandList(script.program.subarray(1)) && own.quota.largest === 0;
       // The store would refuse the writes only after it has logged or planned them, which takes one long iteration.
-      if (
-        isPlainList &&
-        transactionRefusal(withoutLastDeletes(effects.requests), () => undefined, own.features.largeElements) !==
-          undefined
-      )
+      // Only the store knows the cost of a patch.
+      const writes = isPlainList ? withoutLastDeletes(changes).filter(({ type }) => type !== 'overwrite') : [];
+      if (transactionRefusal(writes, () => undefined, own.features.largeElements) !== undefined)
         return { encodedReply: encodeReplies('tooLarge'), isStopped: true };
       if (fitsAnEntry(effects)) return answer;
       return own.quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys or bytes');

@@ -321,7 +321,8 @@ export class Evictor {
       const location = locationAt(segment.number, offset);
       freed += this.partialDeletes.end(this.store.tagOf(this.view), location, this.view, 'evict');
     }
-    if (!staysDue) segment.soonestExpiryMs = Infinity;
+    if (staysDue) this.ttl.exhausted.add(segment);
+    else segment.soonestExpiryMs = Infinity;
     if (freed >= segment.length * WORTH_EMPTYING_SHARE) this.cleaner.empty(segment.number);
     return freed;
   }

@@ -18,6 +18,8 @@ const LOWEST_TAG = -(2 ** 31);
 export class TtlVictims {
   /** The seed for the position of the next sample. It is part of the replicated state. */
   draws = 0;
+  /** Non-local segments that stay due only for expiring fields or lazy frees. Rebuilding one again would free nothing. */
+  readonly exhausted = new WeakSet<Segment>();
   private readonly store: PartitionStore;
   private readonly cap: MemoryCap;
   private readonly isEvictable: (view: RecordView) => boolean;
@@ -61,7 +63,7 @@ export class TtlVictims {
     if (this.cap.isLimited || this.store.table.droppedCount === 0) return undefined;
     let soonest: Segment | undefined;
     for (const segment of this.store.table.all()) {
-      if (segment.state !== 'sealed' || segment.isRaw) continue;
+      if (segment.state !== 'sealed' || segment.isRaw || this.exhausted.has(segment)) continue;
       if (segment.soonestExpiryMs < (soonest?.soonestExpiryMs ?? Infinity) && isOffered(segment)) soonest = segment;
     }
     return soonest;

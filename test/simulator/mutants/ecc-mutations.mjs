@@ -331,7 +331,7 @@ export const ECC_MUTATIONS = [
     scenario: 'a record with a flipped bit is read',
     breaks: 'a read whose record is not as it was sealed is answered from the other nodes',
     file: 'src/store/segments/partition-store.ts',
-    find: 'if (segment.isAsNoted(offset, this.scratch.sizeBytes)) return true;',
+    find: 'if (segment.isAsNoted(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;',
     put: 'if (segment.length > 0) return true;',
   },
   {
