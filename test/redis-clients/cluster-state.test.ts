@@ -87,6 +87,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const written = writer.incr('paused');
     await until('the write has arrived', async () => String(await reader.client('LIST')).includes('cmd=incr'));
     expect(await reader.get('paused')).toBeNull();
+    expect(await reader.eval('#!lua flags=no-writes\nreturn 1', 0)).toBe(1);
     await connect(3).client('UNPAUSE');
     expect(await written).toBe(1);
     await redis.client('PAUSE', 20);

@@ -33,6 +33,7 @@ import { errorReply, isWritten, OK, type Reply } from '../resp/replies.js';
 import { makeLists, wantedLists } from '../scripts/key-lists.js';
 import { encodeProgram, type KeyList, listedScript, type ScriptScope } from '../scripts/program.js';
 import { messagesIn } from '../scripts/published.js';
+import { shebangFlags } from '../scripts/shebang.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { CHANNEL_NOT_ALLOWED } from './pubsub-commands.js';
 
@@ -320,6 +321,20 @@ function evaluateKnown(isReadOnly: boolean) {
       return run(call, found, ask);
     });
   };
+}
+
+/** Returns whether a command calls a script or function that this node knows to have the `no-writes` flag. */
+export function declaresNoWrites({ node }: RedisClient, { command: { name }, args }: QueuedCommand): boolean {
+  if (name === 'fcall') return node.functions.find(word(args, 0))?.flags.includes('no-writes') === true;
+  if (name !== 'eval' && name !== 'evalsha') return false;
+  const text = name === 'eval' ? args[0] : node.scripts.texts.find(digestOf(arg(args, 0)));
+  try {
+    return shebangFlags(text?.toString('latin1') ?? '')?.includes('no-writes') === true;
+  } catch (error) {
+    // A script with an invalid shebang does not run.
+    if (error instanceof CommandError) return true;
+    throw error;
+  }
 }
 
 /** Converts FCALL into a call of its library as a script. */

@@ -50,11 +50,12 @@ export class ClientPause {
   }
 
   /** @param queued The commands of the connection's open transaction, which wait together at its EXEC. */
-  holds(call: Call, queued: readonly Call[] | undefined): boolean {
+  holds<C extends Call>(call: C, queued: readonly C[] | undefined, isReadOnlyScript: (call: C) => boolean): boolean {
     const { mode } = this;
     const { name } = call.command;
     if (mode === undefined || NEVER_PAUSED.has(name)) return false;
-    return mode === 'all' || (queued === undefined ? mayWrite(call) : name === 'exec' && queued.some(mayWrite));
+    const writes = (each: C): boolean => mayWrite(each) && !isReadOnlyScript(each);
+    return mode === 'all' || (queued === undefined ? writes(call) : name === 'exec' && queued.some(writes));
   }
 
   /** Calls `listener` once: when the mode may have changed, or when the returned function is called. */

@@ -13,6 +13,7 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { readSocket, type SocketReader } from '../../net/socket-reads.js';
+import { declaresNoWrites } from '../commands/script-commands.js';
 import { enqueue } from '../commands/transaction-commands.js';
 import { type Command, CommandError, mustBeBarrier } from '../exec/command.js';
 import { authorize, comesTooEarly, findCommand, onceCaughtUp } from '../exec/find-command.js';
@@ -37,7 +38,7 @@ import {
 import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request-parser.js';
 import { Tracking } from '../tracking/tracking.js';
 import type { Holder, InputMemory } from './input-memory.js';
-import { HUNG_UP, type RedisClient } from './redis-client.js';
+import { HUNG_UP, type RedisClient, type QueuedCommand } from './redis-client.js';
 import { type Batch, ReplySlot } from './reply-slot.js';
 
 /** The state that a node's connections share. */
@@ -426,7 +427,8 @@ export class RedisConnection implements Holder, SocketReader {
   private isPaused(command: Command, words: readonly Buffer[]): boolean {
     const { node, transaction } = this.client;
     if (node.pause.mode === undefined || node.serverMode === 'sentinel') return false;
-    return node.pause.holds({ command, args: words.slice(1) }, transaction?.queued);
+    const readsOnly = (call: QueuedCommand): boolean => declaresNoWrites(this.client, call);
+    return node.pause.holds({ command, args: words.slice(1) }, transaction?.queued, readsOnly);
   }
 
   /** Runs a command that is paused or has very many arguments, as a barrier. */
