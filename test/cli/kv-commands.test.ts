@@ -71,6 +71,12 @@ test('sets, sorted sets and lists are dumped and loaded as what they are', async
   expect((await dcache(['kv', 'dump', 'kinds:'])).out.trimEnd().split('\n').sort()).toEqual(changed);
 });
 
+test('the expiry times of hash fields are loaded and dumped', async () => {
+  const record = { key: 'expiring:h', hash: { a: '1', b: '2' }, fieldExpiry: { [btoa('a')]: 4_102_444_800_000 } };
+  expect(await dcache(['kv', 'load', '-'], `${JSON.stringify(record)}\n`)).toMatchObject({ exitCode: 0 });
+  expect(JSON.parse((await dcache(['kv', 'dump', 'expiring:'])).out)).toEqual(record);
+});
+
 test('a condition that does not hold is exit code 1 and changes nothing', async () => {
   await dcache(['kv', 'set', 'taken', 'a']);
   const refused = await dcache(['kv', 'set', 'taken', 'b', '--nx']);

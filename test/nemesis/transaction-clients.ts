@@ -49,7 +49,8 @@ export class TransactionClients {
   async judge(boundMs: number): Promise<number> {
     const { history, transfers, prng, endpoints } = this;
     const deadlineMs = performance.now() + boundMs;
-    for (const key of history.writtenKeys) {
+    // Only a read that follows the first sight of a transaction with an unknown outcome must show the rest of it.
+    for (const key of [...history.writtenKeys, ...history.writtenKeys]) {
       while (!(await this.perform(prng.pick(endpoints), history.begin([key], [])))) {
         if (performance.now() > deadlineMs) throw new Finding('stuck', `the key ${key} of a transaction stays locked`);
         await pause(RECONNECT_MS);

@@ -1,5 +1,5 @@
 /** Tests the commands whose effects outlast a request or span all nodes: field expiry, functions, pauses and SWAPDB. */
-import { Redis } from 'ioredis';
+import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { ProcessCluster } from '../support/process-cluster.js';
@@ -128,6 +128,25 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       { a: '1' },
       YEAR_2100_MS,
     ]);
+  });
+
+  test('a Redis Cluster client reaches the keys of functions and of the newer commands', async () => {
+    await redis.function('LOAD', libraryOf('routed', "return server.call('SETBIT', keys[1], 9, 1)"));
+    const client = new Cluster([`redis://${cluster.planOf('n1').redisCluster}`]);
+    try {
+      for (const key of ['a', 'b', 'c']) {
+        await client.fcall('routed', 1, key);
+        await client.call('HSETEX', `${key}:hash`, 'PXAT', YEAR_2100_MS, 'FIELDS', 1, 'field', 'value');
+        expect([
+          await client.bitcount(key),
+          await client.call('HPEXPIRETIME', `${key}:hash`, 'FIELDS', 1, 'field'),
+          await client.pfadd(`${key}:visitors`, 'x'),
+          await client.geoadd(`${key}:places`, 13, 52, 'x'),
+        ]).toEqual([1, [YEAR_2100_MS], 1, 1]);
+      }
+    } finally {
+      client.disconnect();
+    }
   });
 
   test('a client with NO-TOUCH reads what others read, and filters find it', async () => {

@@ -13,6 +13,8 @@ import { isAtLeast, RELEASES } from './releases.js';
 /** In ecc mode these have different primaries. */
 const STREAMS = ['a', 'b', 'c', 'd'];
 const ENTRIES_PER_READ = 60;
+/** An upgraded node refuses it while any other node is older. */
+const NEW_COMMAND = 'HSETEX expiring EX 3600 FIELDS 1 f v';
 
 /** Returns the last reply. The commands are not pipelined, because release 0.3.0 may reorder them. */
 async function ask(scene: ReleaseScene, id: string, ...commands: readonly string[]): Promise<Decoded> {
@@ -120,6 +122,7 @@ async function upgrade(scene: ReleaseScene): Promise<void> {
   for (const id of scene.founders) {
     await consume();
     await collections.change(scene);
+    if (id === 'n2') expect(await ask(scene, 'n1', NEW_COMMAND)).toContain('HSETEX commands');
     await scene.replace(id, 'this build');
     await scene.untilWhole();
   }
@@ -133,6 +136,8 @@ async function upgrade(scene: ReleaseScene): Promise<void> {
   await collections.expectInDump(scene);
   scene.commandsOf = 'old release';
   await collections.expectInDump(scene);
+
+  expect(await ask(scene, 'n1', NEW_COMMAND)).toBe(1);
 
   const all = [...expected.values()].flat();
   for (const key of STREAMS) {
