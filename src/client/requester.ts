@@ -203,9 +203,6 @@ function unknownAfterAll(last: DcacheError): DcacheError {
   );
 }
 
-/**
- * Waits before a retry. Returns early if the request is cancelled, and the next attempt then reports the cancellation.
- */
 /** A write that holds a key's lock or is waiting for it. */
 interface Turn {
   readonly begin: () => void;

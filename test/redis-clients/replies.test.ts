@@ -1,7 +1,8 @@
 /**
- * Checks the replies of every command byte for byte. Except for ours.ts, they are those of Redis 7.0.15, from which the
- * scripts were recorded.
+ * Checks the replies of every command byte for byte. Except for ours.ts and newer-commands.ts, they are those of
+ * Redis 7.0.15, from which the scripts were recorded.
  */
+import { NEWER_COMMANDS } from './scripts/newer-commands.js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { testNearCache } from '../client/near/on-a-cluster.js';
@@ -39,6 +40,7 @@ const SCRIPTS = Object.entries({
   ...LUA,
   ...CONNECTION,
   ...DATABASES,
+  ...NEWER_COMMANDS,
   ...OURS,
 });
 

@@ -78,7 +78,7 @@ test('which events of keys are published outlives the log, in a format that is w
 });
 
 test('a later format is refused by number', () => {
-  expect(() => decodeMembers(Uint8Array.of(7))).toThrow('list of nodes of format 7, this version reads 1 to 6');
+  expect(() => decodeMembers(Uint8Array.of(8))).toThrow('list of nodes of format 8, this version reads 1 to 7');
 });
 
 test('until the cluster goes on to a second version, the list has the form that the first release reads', () => {
