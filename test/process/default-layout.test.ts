@@ -185,13 +185,8 @@ describe.sequential('the default layout', () => {
       await untilRedundant(scene);
 
       await Promise.all(nodes.slice(0, 2).map((node) => node.kill()));
-      // Failure detection slows down on an overloaded machine, and can outlast the default timeout.
-      const timeout = ['--timeout', '60s'];
-      expect(await scene.cli(['kv', 'get', 'fruit', ...timeout])).toMatchObject({ exitCode: 0, stdout: 'cherry' });
-      expect(await scene.cli(['kv', 'set', 'fruit', 'plum', ...timeout])).toMatchObject({
-        exitCode: 0,
-        stdout: 'OK\n',
-      });
+      expect(await scene.cli(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, stdout: 'cherry' });
+      expect(await scene.cli(['kv', 'set', 'fruit', 'plum'])).toMatchObject({ exitCode: 0, stdout: 'OK\n' });
     });
   });
 
