@@ -8,11 +8,11 @@ export type KeyAnswer = Exclude<KeyReply, { readonly type: 'rejected' }>;
 export type RequestOfType<Type extends KeyRequest['type']> = Extract<KeyRequest, { readonly type: Type }>;
 export type AnswerTo<Type extends KeyRequest['type']> = Extract<KeyAnswer, { readonly type: Type }>;
 
-/** The decoded branches of one state of a collection's main B-tree, by page number. They must not be modified. */
+/** The rank indexes (types/rank-index.ts) of one state of a collection's main B-tree, by the branch's page number. */
 export interface BranchMemo {
   get(number: number): object | undefined;
-  /** May keep a copy of the branch. */
-  offer(number: number, branch: { copy(): object }): void;
+  /** May keep the index. */
+  offer(number: number, index: object): void;
 }
 
 /** Fields by their names in Latin-1. Values are shared and must not be modified. */

@@ -123,7 +123,7 @@ export interface ScriptEngine {
    */
   run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer;
   /**
-   * The fast path for a program that is one small command on one collection. It needs no `begin`, and changes nothing.
+   * The fast path for a program of small commands on one collection. It needs no `begin`, and changes nothing.
    * Returns undefined for any other program.
    * @throws KeyNeeded
    */

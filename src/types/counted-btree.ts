@@ -19,8 +19,9 @@ import { LIMITS } from '../base/limits.js';
 import type { Paced } from '../base/paced.js';
 import { PackedStrings } from '../base/packed-strings.js';
 import { PAGE_FIELD, ROOT_FIELD } from '../store/hashes/bucket-tables.js';
-import type { Fields } from '../store/keyspace.js';
+import type { BranchMemo, Fields } from '../store/keyspace.js';
 import { decodeBranch, encodeBranch, encodeChild, Page, shortestSeparator } from './page.js';
+import { RankIndex } from './rank-index.js';
 import { MOST_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
 
 export interface OrderedOptions {
@@ -138,6 +139,8 @@ export class CountedBTree {
   /** Appends a range of elements to `found`. Returns false if it has stopped early, because a pause is due. */
   collect(from: number, to: number, found: PackedStrings, keeps = false): boolean {
     const end = Math.min(to, this.count);
+    const memo = this.store.branches;
+    if (memo !== undefined && !this.isOnePage) return this.collectIndexed(memo, Math.max(0, from), end, found);
     for (let place = Math.max(0, from); place < end;) {
       const path: Step[] = [];
       let { page, index } = this.descend(place, path, 0, keeps);
@@ -156,6 +159,39 @@ export class CountedBTree {
     return true;
   }
 
+  /** Works like `collect`, for a tree that is only read. */
+  private collectIndexed(memo: BranchMemo, from: number, end: number, found: PackedStrings): boolean {
+    for (let place = from; place < end;) {
+      let branch = this.rankIndexOf(memo, 0, this.count);
+      let index = branch.childAt(place);
+      let skipped = place - branch.countBefore(index);
+      for (let level = this.header.height; level > 1; level--) {
+        branch = this.rankIndexOf(memo, branch.numberAt(index), branch.countAt(index));
+        index = branch.childAt(skipped);
+        skipped -= branch.countBefore(index);
+      }
+      do {
+        const number = branch.numberAt(index);
+        const leaf = this.decodeLeaf(this.bytesOf(number), number, branch.countAt(index));
+        const count = Math.min(leaf.length - skipped, end - place);
+        if (count <= 0) throw pageMissing();
+        leaf.collect(skipped, skipped + count, found);
+        place += count;
+        skipped = 0;
+        if (place === end || found.bytes >= BYTES_A_PIECE) return place === end;
+      } while (++index < branch.length);
+    }
+    return true;
+  }
+
+  private rankIndexOf(memo: BranchMemo, number: number, count: number): RankIndex {
+    const known = memo.get(number);
+    if (known instanceof RankIndex) return known;
+    const index = new RankIndex(number === 0 ? this.root : decodeBranch(this.bytesOf(number), count));
+    memo.offer(number, index);
+    return index;
+  }
+
   /**
    * Returns the page that holds the element at rank `place`, and the rank of its first element. The page is borrowed
    * until the next change.
@@ -168,9 +204,7 @@ export class CountedBTree {
   /** Returns the number of elements before `key`, whether or not it is present. The elements must be sorted. */
   rankOf(key: Uint8Array): number {
     const path: Step[] = [];
-    let place = this.search(key, path).index;
-    for (const { page, index } of path) place += page.countBefore(index);
-    return place;
+    return rankAt(path, this.search(key, path));
   }
 
   /** Inserts an element by rank. With short separators, the rank determines the leaf only at the end. */
@@ -185,6 +219,14 @@ export class CountedBTree {
   add(element: Uint8Array): void {
     const path: Step[] = [];
     this.insertAt(path, this.search(element, path), element);
+  }
+
+  /** Removes an element of a sorted tree, which must be present. */
+  delete(element: Uint8Array): void {
+    const path: Step[] = [];
+    const leaf = this.search(element, path);
+    if (leaf.index === leaf.page.length) throw pageMissing();
+    this.discardAt(path, leaf, rankAt(path, leaf), 1);
   }
 
   removeAt(place: number): void {
@@ -279,16 +321,17 @@ export class CountedBTree {
     const number = parent.numberAt(index);
     let page = this.pages?.get(number);
     if (page !== undefined) return page;
-    const memo = level > 0 ? this.store.branches : undefined;
-    const known = memo?.get(number);
-    if (known instanceof Page) return known;
-    const bytes = this.store.get(PAGE_FIELD + number);
-    if (bytes === undefined) throw pageMissing();
+    const bytes = this.bytesOf(number);
     const count = parent.countAt(index);
     page = level === 0 ? this.decodeLeaf(bytes, number, count) : decodeBranch(bytes, count);
-    memo?.offer(number, page);
     if (keeps) (this.pages ??= new Map()).set(number, page);
     return page;
+  }
+
+  private bytesOf(number: number): Uint8Array {
+    const bytes = this.store.get(PAGE_FIELD + number);
+    if (bytes === undefined) throw pageMissing();
+    return bytes;
   }
 
   private decodeLeaf(bytes: Uint8Array, number: number, count: number): Page {
@@ -544,6 +587,12 @@ export class CountedBTree {
   private firstOf(page: Page, level: number): Uint8Array {
     return level === 0 ? page.element(0).subarray(0, this.keyBytes) : page.firstAt(0);
   }
+}
+
+function rankAt(path: readonly Step[], leaf: Step): number {
+  let place = leaf.index;
+  for (const { page, index } of path) place += page.countBefore(index);
+  return place;
 }
 
 /** Returns the fields of the leaves from `first` on that hold `count` elements. */

@@ -60,13 +60,6 @@ export class Page {
     return this.content;
   }
 
-  /** Returns the same items in memory that keeps no slab or segment alive. */
-  copy(): Page {
-    const bytes = new Uint8Array(this.sizeBytes);
-    this.writeTo(bytes, 0);
-    return new Page(bytes);
-  }
-
   /** Narrows `content` to the items. */
   private trim(): void {
     const { starts, content } = this;

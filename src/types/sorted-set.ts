@@ -178,7 +178,7 @@ export class SortedSet implements OpenCollection {
   put(scored: ScoredMember, old: number | undefined): void {
     const { tree } = this;
     this.maybeConvert();
-    if (old !== undefined) tree.removeAt(this.rankOf({ member: scored.member, score: old }));
+    if (old !== undefined) tree.delete(elementOf({ member: scored.member, score: old }));
     const wasCompact = tree.form === 'compact';
     tree.add(elementOf(scored));
     if (!wasCompact) this.index(scored);
@@ -217,7 +217,7 @@ export class SortedSet implements OpenCollection {
   }
 
   removeOne(scored: ScoredMember): void {
-    this.tree.removeAt(this.rankOf(scored));
+    this.tree.delete(elementOf(scored));
     this.unindex(scored.member);
   }
 

@@ -52,6 +52,34 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await cluster.stop();
   });
 
+  test('pipelined commands on one collection see each other, and one that is emptied loses its TTL', async () => {
+    for (const id of cluster.founders) {
+      const client = await connect(id);
+      const send = (...lines: string[]): Promise<readonly string[]> =>
+        pipeline(
+          client,
+          lines.map((line) => line.split(' ')),
+        );
+      await send('DEL queue ranks', 'RPUSH queue a b', 'EXPIRE queue 1000');
+      expect(await send('LPOP queue', 'LPOP queue', 'LPOP queue', 'RPUSH queue c', 'RPUSH queue d')).toEqual([
+        '$1\r\na',
+        '$1\r\nb',
+        '$-1',
+        ':1',
+        ':2',
+      ]);
+      expect(await send('TTL queue')).toEqual([':-1']);
+      for (let from = 0; from < 600; from += 20)
+        await pipeline(
+          client,
+          times(20, (i) => ['ZADD', 'ranks', `${((from + i) * 7) % 600}`, `m${from + i}`]),
+        );
+      expect(
+        await send('ZREM ranks m0', 'ZREM ranks m1', 'ZRANK ranks m2', 'ZADD ranks -1 m2', 'ZRANK ranks m2'),
+      ).toEqual([':1', ':1', ':12', ':0', ':0']);
+    }
+  });
+
   test.each(DATA)('a flag is never visible before %s', async (_name, writes, probe, complete) => {
     for (const [from, to] of [
       ['n1', 'n2'],

@@ -75,7 +75,7 @@ test('sorted elements are found by themselves', () => {
         run(fields, options, (ordered) => {
           expect(ordered.rankOf(element)).toBe(place);
           const isThere = plain[place]?.equals(element) === true;
-          if (isThere && isGoing) finished(ordered.remove(place, place + 1));
+          if (isThere && isGoing) ordered.delete(element);
           if (!isThere && !isGoing) ordered.insert(place, element);
         });
         plain = plain.filter((other) => !other.equals(element) || !isGoing);
@@ -151,4 +151,25 @@ test('a long range is read without the pages beyond it', () => {
   fields.reads = 0;
   run(fields, options, all);
   expect(readsOfHalf).toBeLessThan(0.6 * fields.reads);
+});
+
+test('with rank indexes, any range is that of a plain list, and only its leaves are read again', () => {
+  const options = { isSorted: false, pageBytes: 40 };
+  const fields = new PlainFields();
+  const plain = Array.from({ length: 2_000 }, (_, i) => `${i}`);
+  run(fields, options, (tree) => plain.forEach((element, i) => tree.insert(i, Buffer.from(element))));
+  const known = new Map<number, object>();
+  Object.assign(fields, { branches: { get: known.get.bind(known), offer: known.set.bind(known) } });
+  const range = (from: number, to: number): string[] =>
+    run(fields, options, (tree) => finished(tree.slice(from, to)).map(text));
+  fc.assert(
+    fc.property(fc.nat(2_010), fc.nat(300), (from, count) => {
+      expect(range(from, from + count)).toEqual(plain.slice(from, from + count));
+    }),
+  );
+  range(1_000, 1_001);
+  fields.reads = 0;
+  range(1_000, 1_001);
+  // The root and one leaf.
+  expect(fields.reads).toBe(2);
 });

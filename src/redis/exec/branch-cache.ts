@@ -1,5 +1,5 @@
 /**
- * Keeps the decoded B-tree branches of large collections that are read repeatedly between writes, so that a read by rank
+ * Keeps the rank indexes of large collections that are read repeatedly between writes, so that a read by rank
  * fetches only leaves. An entry belongs to one version of one key, and is thus never outdated. Any may be dropped.
  */
 import { bytesEqual, copyBytes } from '../../base/bytes.js';
@@ -7,8 +7,8 @@ import { fnv1a } from '../../base/fnv.js';
 import type { BranchMemo } from '../../store/keyspace.js';
 
 const MOST_ENTRIES = 512;
-/** A decoded branch takes about 1 KiB. */
-const MOST_BRANCHES = 1024;
+/** An index takes about 400 bytes, and a sorted set of a million members has about 4,000 branches. */
+const MOST_BRANCHES = 4096;
 
 class Entry implements BranchMemo {
   readonly source: number;
@@ -28,8 +28,8 @@ class Entry implements BranchMemo {
     return this.branches?.get(number);
   }
 
-  offer(number: number, branch: { copy(): object }): void {
-    if (this.cache.admitsBranch()) (this.branches ??= new Map()).set(number, branch.copy());
+  offer(number: number, index: object): void {
+    if (this.cache.admitsBranch()) (this.branches ??= new Map()).set(number, index);
   }
 }
 
@@ -56,7 +56,7 @@ export class BranchCache {
     return undefined;
   }
 
-  /** A full cache is emptied only after many misses, so that a working set which does not fit costs few copies. */
+  /** A full cache is emptied only after many misses, so that a working set which does not fit leaves little garbage. */
   admitsBranch(): boolean {
     if (++this.offered > 64 * MOST_BRANCHES) this.clear();
     return this.offered <= MOST_BRANCHES;

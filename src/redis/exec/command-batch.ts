@@ -4,7 +4,7 @@
  * request whose programs run on one overlay (scripts/program-batch.ts).
  */
 import { assert } from '../../base/assert.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError, type ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Ask } from '../../service/ask.js';
@@ -15,6 +15,7 @@ import { decodeBatchResults, encodeBatch } from '../scripts/program-batch.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { requestsOf } from './direct-command.js';
 import { runDirectTransaction } from './direct-transaction.js';
+import { LoneBatch, type LoneCommand } from './lone-command.js';
 import { type Batch, keepsOrderWhenForwarded, type OrderedRequests, SMALL_WRITE_BYTES } from './ordered-requests.js';
 import { askProgram } from './program-retries.js';
 import type { AccessKind } from './write-order.js';
@@ -34,10 +35,17 @@ export interface BatchedCall {
   /** Set for a direct command. */
   readonly direct?: QueuedCommand | undefined;
   script(): Script;
+  /** Returns the same program unencoded, if it is a plain command with one key. */
+  asLone?(): LoneCommand | undefined;
   /** Converts its encoded result in a batch into the reply. */
   replyOf(encodedReply: Uint8Array): Reply;
   /** Executes it outside a batch. It keeps its position in the connection's ordering until it completes. */
   byItself(ask: Ask): Promise<Reply>;
+}
+
+interface KeyedProgram {
+  readonly keys: readonly Uint8Array[];
+  readonly script: Script;
 }
 
 interface Waiting {
@@ -73,10 +81,10 @@ export function runBatched({ requests, node }: RedisClient, call: BatchedCall): 
   }
   return new Promise((resolve, reject) => {
     const waiting: Waiting = { call, resolve, reject };
-    const isSpanning = !node.service.areTogether(keys);
+    const isSpanning = keys.length > 1 && !node.service.areTogether(keys);
     const add = (last: Batch): boolean =>
       last instanceof CallBatch &&
-      ((isSpanning && last.isSpanning) || node.service.areTogether([last.key, first])) &&
+      ((isSpanning && last.isSpanning) || bytesEqual(last.key, first) || node.service.areTogether([last.key, first])) &&
       last.add(waiting);
     if (requests.tryJoin(key, kind, add)) return;
     const batch = new CallBatch(first, isSpanning, requests);
@@ -162,6 +170,22 @@ class CallBatch implements Batch {
   }
 
   private async askPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {
+    const { keys, script } = this.asLoneBatch() ?? this.encode();
+    const results = decodeBatchResults(await askProgram(ask, keys, script));
+    return results && this.all.map(({ call }, i) => call.replyOf(results[i] ?? EMPTY_BYTES));
+  }
+
+  private asLoneBatch(): KeyedProgram | undefined {
+    const commands: LoneCommand[] = [];
+    for (const { call } of this.all) {
+      const lone = bytesEqual(call.keys[0] ?? EMPTY_BYTES, this.key) ? call.asLone?.() : undefined;
+      if (lone === undefined) return undefined;
+      commands.push(lone);
+    }
+    return { keys: [this.key], script: new LoneBatch(commands) };
+  }
+
+  private encode(): KeyedProgram {
     const { all } = this;
     const keys: Uint8Array[] = [];
     const known = new Map<string, number>();
@@ -176,8 +200,9 @@ class CallBatch implements Batch {
       const { program, readsOnly } = call.script();
       return { program, readsOnly, digest: call.digest ?? '', places: call.keys.map(placeOf) };
     });
-    const script = { program: encodeBatch(programs), readsOnly: programs.every(({ readsOnly }) => readsOnly) };
-    const results = decodeBatchResults(await askProgram(ask, keys, script));
-    return results && all.map(({ call }, i) => call.replyOf(results[i] ?? EMPTY_BYTES));
+    return {
+      keys,
+      script: { program: encodeBatch(programs), readsOnly: programs.every(({ readsOnly }) => readsOnly) },
+    };
   }
 }

@@ -18,6 +18,7 @@ import { type Command, CommandError, isTimeSliced, type RepeatedElements, usesSc
 import type { BatchedCall } from './command-batch.js';
 import { runDirect } from './direct-command.js';
 import { checkElementSizes } from './element-size.js';
+import { LoneCommand } from './lone-command.js';
 import { forEachKey } from './multi-key.js';
 import { possibleRetries } from './program-retries.js';
 import { scatterGather } from './scatter-gather.js';
@@ -97,6 +98,11 @@ export class CommandCall implements BatchedCall {
       readsOnly: this.kind === 'read',
     };
     return this.encoded;
+  }
+
+  asLone(): LoneCommand | undefined {
+    const isPlain = this.usesOneKey && this.yields === undefined && this.direct === undefined;
+    return isPlain ? new LoneCommand(this.command, this.args, this.protocol) : undefined;
   }
 
   replyOf(encodedReply: Uint8Array): Reply {

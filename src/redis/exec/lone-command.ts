@@ -1,7 +1,7 @@
 /**
- * Executes one small command on one collection without an overlay. Its keyspace reads each field straight from the store,
- * and collects the changes as one write. A command that needs more is abandoned without any effect, and runs on the
- * overlay (executor.ts).
+ * Executes a small command on one collection, or a batch of them, without an overlay. Its keyspace reads each field
+ * straight from the store, and collects the changes as one write. If a command needs more, all are abandoned without any
+ * effect, and run on the overlay (executor.ts).
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { bytesEqual, fromLatin1, toLatin1 } from '../../base/bytes.js';
@@ -12,11 +12,12 @@ import { ROOT_FIELD } from '../../store/hashes/bucket-tables.js';
 import type { Field } from '../../store/hashes/fields.js';
 import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../../store/keyspace.js';
 import type { ReadKey } from '../../store/overlay/overlay-key.js';
-import type { FieldReader, HashChange, KeyEvent, Script } from '../../store/requests.js';
+import type { FieldReader, KeyEvent, Script } from '../../store/requests.js';
 import { KeyNeeded, type LoneResult } from '../../store/scripts.js';
 import { ROOT_NAME } from '../../types/tree-root.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
-import { decodeProgram, encodeCommands, isCommandList, type WatchedKey } from '../scripts/program.js';
+import { decodeProgram, encodeCommands, encodeReplies, isCommandList, type WatchedKey } from '../scripts/program.js';
+import { encodeBatch, encodeBatchResults } from '../scripts/program-batch.js';
 import type { BranchCache } from './branch-cache.js';
 import { type Command, hasArity } from './command.js';
 import { type CommandContext, isPaced } from './handler.js';
@@ -24,6 +25,7 @@ import { type CommandContext, isPaced } from './handler.js';
 /** The limits of a small command. They keep it far below those of a transaction. */
 const MOST_BYTES = 128 * 1024;
 const MOST_ELEMENTS = 1_000;
+const MOST_CHANGES = 256;
 /** The overhead counted for a command and for each of its arguments. */
 const WORD_BYTES = 8;
 
@@ -58,11 +60,28 @@ export class LoneCommand implements Script {
   }
 }
 
+/** Works like `LoneCommand`, for a batch of commands that all have the same single key. */
+export class LoneBatch implements Script {
+  readonly commands: readonly LoneCommand[];
+  readonly readsOnly: boolean;
+  readonly bytes: number;
+  private encoded: Uint8Array | undefined;
+
+  constructor(commands: readonly LoneCommand[]) {
+    this.commands = commands;
+    this.readsOnly = commands.every(({ readsOnly }) => readsOnly);
+    this.bytes = commands.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  get program(): Uint8Array {
+    return (this.encoded ??= encodeBatch(
+      this.commands.map(({ program, readsOnly }) => ({ program, readsOnly, digest: '', places: [0] })),
+    ));
+  }
+}
+
 /** Decodes a program that is a single unconditional command. Returns undefined for any other, and for a malformed one. */
-export function loneCommandIn(
-  table: ReadonlyMap<string, Command>,
-  { program, readsOnly }: Script,
-): LoneCommand | undefined {
+function loneCommandIn(table: ReadonlyMap<string, Command>, { program, readsOnly }: Script): LoneCommand | undefined {
   if (!isCommandList(program) || program.length > MOST_BYTES) return undefined;
   let list: ReturnType<typeof decodeProgram>;
   try {
@@ -81,6 +100,8 @@ export function loneCommandIn(
 }
 
 export interface LoneSetting {
+  /** The commands by lower-case name. */
+  readonly table: ReadonlyMap<string, Command>;
   readonly nowMs: number;
   readonly features: Features;
   readonly wantsEvents: boolean;
@@ -89,32 +110,30 @@ export interface LoneSetting {
 }
 
 /**
- * Returns undefined if the command must run on an overlay.
+ * Returns undefined if the program must run on an overlay.
  * @throws KeyNeeded
  */
 export function executeLone(
-  { command, args, protocol, bytes }: LoneCommand,
+  script: Script,
   key: Uint8Array,
   read: ReadKey,
   setting: LoneSetting,
 ): LoneResult | undefined {
-  const { handler } = command;
-  if (handler === undefined || command.isDirect === true || bytes > MOST_BYTES) return undefined;
+  const isLocal = script instanceof LoneCommand || script instanceof LoneBatch;
+  const call = isLocal ? script : loneCommandIn(setting.table, script);
+  if (call === undefined || call.bytes > MOST_BYTES) return undefined;
   const context = new LoneContext(key, read, setting);
-  let reply: Reply;
+  let reply: Uint8Array;
   try {
-    const result = handler(context, args);
-    const step = isPaced(result) ? result.next() : undefined;
-    if (step !== undefined && step.done !== true) return undefined;
-    reply = step === undefined ? (result as Reply) : step.value;
+    if (call instanceof LoneCommand) reply = context.execute(call);
+    else reply = encodeBatchResults(call.commands.map((each) => context.execute(each)));
   } catch (error) {
     // The overlay words every error, and logs any defect.
     if (error instanceof KeyNeeded) throw error;
     return undefined;
   }
-  const encodedReply = writtenReply(reply, protocol);
-  if (encodedReply.length > LIMITS.largeValueBytes) return undefined;
-  return { encodedReply, write: context.write, events: context.events };
+  // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
+  return { encodedReply: isLocal ? reply : encodeReplies([reply]), write: context.write, events: context.events };
 }
 
 /** It is thrown often enough that a stack trace would cost more than the command. */
@@ -129,8 +148,6 @@ const QUOTA: CommandContext['quota'] = {
 
 const ignoreEvent: CommandContext['notify'] = () => undefined;
 
-/** Up to this many changes are searched linearly. */
-const FEW_CHANGES = 32;
 /** A smaller collection has no branches below its root. */
 const BRANCHING_BYTES = 4 * 1024;
 
@@ -156,17 +173,24 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   readonly allowsLargeElements: boolean;
   readonly notify: CommandContext['notify'];
   readonly events: KeyEvent[] | undefined;
-  /** The saved changes. */
-  write: LoneResult['write'];
   branches: BranchMemo | undefined;
   private readonly branchCache: BranchCache | undefined;
   private readonly read: ReadKey;
   private of: Collection | undefined;
   /** Undefined if the key does not exist. */
   private reader: FieldReader | undefined;
-  /** The changed fields and their values, with undefined for a removed one. */
-  private readonly names: string[] = [];
-  private readonly values: (Uint8Array | undefined)[] = [];
+  /** The changed root, with null for a removed one. Most pushes and pops change nothing else, and so need no Map. */
+  private root: Uint8Array | null | undefined;
+  /** The other changed fields and their values, with undefined for a removed one. */
+  private changes: Map<string, Uint8Array | undefined> | undefined;
+  /** What the previous command has decoded, and whether the running one has opened the collection. */
+  private opened: OpenCollection | undefined;
+  private isOpen = false;
+  private hasUnsaved = false;
+  private hasSaved = false;
+  /** Whether an earlier command may have deleted the key, so that a write would have to drop its expiry time. */
+  private wasEmptied = false;
+  private replyBytes = 0;
   private bytes = 0;
 
   constructor(key: Uint8Array, read: ReadKey, { nowMs, features, wantsEvents, branchCache }: LoneSetting) {
@@ -183,23 +207,45 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
       events === undefined ? ignoreEvent : (of, name, changed) => void events.push({ of, name, key: changed });
   }
 
+  /** Returns the encoded reply. */
+  execute({ command: { handler, isDirect }, args, protocol }: LoneCommand): Uint8Array {
+    if (handler === undefined || isDirect === true) throw NEEDS_OVERLAY;
+    this.isOpen = false;
+    this.wasEmptied = this.root === null;
+    const result = handler(this, args);
+    const step = isPaced(result) ? result.next() : undefined;
+    if (this.hasUnsaved || (step !== undefined && step.done !== true)) throw NEEDS_OVERLAY;
+    const encoded = writtenReply(step === undefined ? (result as Reply) : step.value, protocol);
+    this.replyBytes += encoded.length;
+    if (this.replyBytes > LIMITS.largeValueBytes) throw NEEDS_OVERLAY;
+    return encoded;
+  }
+
   ask(): never {
     throw NEEDS_OVERLAY;
   }
 
   open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
-    if (this.of !== undefined || (key !== this.key && !bytesEqual(key, this.key))) throw NEEDS_OVERLAY;
+    if (this.isOpen || (key !== this.key && !bytesEqual(key, this.key))) throw NEEDS_OVERLAY;
+    if (this.of === undefined) this.lookUp(of);
+    else if (this.of !== of) throw NEEDS_OVERLAY;
+    this.isOpen = true;
+    // A collection keeps its kind, so the same function has decoded it.
+    return this.opened?.isReusable === true ? (this.opened as Open) : (this.opened = decode(this));
+  }
+
+  private lookUp(of: Collection): void {
+    const { key } = this;
     const found = this.read({ type: 'inspect', key, opens: true });
     if (found.type !== 'inspect' || (found.found && found.of !== of)) throw NEEDS_OVERLAY;
     this.of = of;
     this.reader = found.reader;
     if (found.valueBytes > BRANCHING_BYTES) this.branches = this.branchCache?.memoFor(this.read, key, found.version);
-    return decode(this);
   }
 
   get(name: string): Uint8Array | undefined {
-    const index = this.names.length === 0 ? -1 : this.names.indexOf(name);
-    if (index >= 0) return this.values[index];
+    if (this.root !== undefined && name === ROOT_FIELD) return this.root ?? undefined;
+    if (this.changes?.has(name) === true) return this.changes.get(name);
     const value = this.reader === undefined ? null : this.reader.field(borrowedBytesOf(name));
     if (value === undefined) throw NEEDS_OVERLAY;
     this.count(value?.length ?? 0);
@@ -207,10 +253,10 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   }
 
   set(name: string, value: Uint8Array | undefined): void {
-    const { names, values } = this;
-    const index = names.indexOf(name);
-    if (index < 0 && names.push(name) > FEW_CHANGES) throw NEEDS_OVERLAY;
-    values[index < 0 ? values.length : index] = value;
+    if (this.wasEmptied) throw NEEDS_OVERLAY;
+    if (name === ROOT_FIELD) this.root = value ?? null;
+    else if ((this.changes ??= new Map()).set(name, value).size > MOST_CHANGES) throw NEEDS_OVERLAY;
+    this.hasUnsaved = true;
     this.count(name.length + (value?.length ?? 0));
   }
 
@@ -219,21 +265,25 @@ class LoneContext implements CommandContext, Keyspace, CollectionFields {
   }
 
   save(): void {
-    const { key, of, values } = this;
+    if (!this.hasUnsaved) return;
+    if (!this.hasSaved && this.reader === undefined && this.write !== undefined) this.notify('n', 'new', this.key);
+    this.hasUnsaved = false;
+    this.hasSaved = true;
+  }
+
+  get write(): LoneResult['write'] {
+    const { key, of, root, changes } = this;
+    if (of === undefined || (changes === undefined && root === undefined)) return undefined;
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
-    let index = 0;
-    for (const text of this.names) {
-      const name = text === ROOT_FIELD ? ROOT_NAME : fromLatin1(text);
-      const value = values[index++];
-      if (value === undefined) names.push(name);
-      else fields.push({ name, value });
-    }
-    if (of === undefined || fields.length + (this.reader === undefined ? 0 : names.length) === 0) return;
-    if (this.reader === undefined && this.write === undefined) this.notify('n', 'new', key);
-    const change: HashChange =
-      this.reader === undefined ? { type: 'set', fields, of } : { type: 'edit', fields, names, of };
-    this.write = { type: 'change-hash', key, change };
+    changes?.forEach((value, text) => {
+      if (value === undefined) names.push(fromLatin1(text));
+      else fields.push({ name: fromLatin1(text), value });
+    });
+    if (root === null) names.push(ROOT_NAME);
+    else if (root !== undefined) fields.push({ name: ROOT_NAME, value: root });
+    if (this.reader !== undefined) return { type: 'change-hash', key, change: { type: 'edit', fields, names, of } };
+    return fields.length === 0 ? undefined : { type: 'change-hash', key, change: { type: 'set', fields, of } };
   }
 
   private count(bytes: number): void {

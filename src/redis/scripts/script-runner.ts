@@ -40,7 +40,7 @@ import { type Command, CommandError, usesScatterGather, isTimeSliced } from '../
 import { type ListRun, runCommands, runCommandsTimeSliced } from '../exec/command-list.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
 import { Executor } from '../exec/executor.js';
-import { executeLone, LoneCommand, loneCommandIn } from '../exec/lone-command.js';
+import { executeLone } from '../exec/lone-command.js';
 import { registerFunctions } from '../functions/registration.js';
 import { isLarge, type Reply } from '../resp/replies.js';
 import { type Compiled, CompiledScripts, digestOf } from './compiled-scripts.js';
@@ -343,19 +343,13 @@ export class ScriptRunner implements ScriptEngine {
   }
 
   runLone({ script, key }: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined {
-    const call = script instanceof LoneCommand ? script : loneCommandIn(this.table, script);
-    if (call === undefined) return undefined;
-    const setting = {
+    return executeLone(script, key, read, {
+      table: this.table,
       nowMs,
       features: this.features,
       wantsEvents: this.watch?.wantsEvents === true,
-      branchCache: call.readsOnly ? this.branchCache : undefined,
-    };
-    const result = executeLone(call, key, read, setting);
-    // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
-    return result === undefined || call === script
-      ? result
-      : { ...result, encodedReply: encodeReplies([result.encodedReply]) };
+      branchCache: script.readsOnly ? this.branchCache : undefined,
+    });
   }
 
   faultOf(text: Uint8Array): string | undefined {

@@ -16,8 +16,10 @@ import type { BucketSource } from './hash-draft.js';
 import { decodeHashHead, type HashHead } from './hash-head.js';
 import { findOverflow, mayBeNamed, numbersOf, type Stub, stubsIn } from './overflow.js';
 
-/** The number of verified buckets that are remembered, which covers what a small write has read before. */
-const REMEMBERED_BUCKETS = 8;
+/** The number of verified buckets that are remembered, which covers what a batch of small writes has read before. */
+const REMEMBERED_BUCKETS = 128;
+const REMEMBERED_CHAINS = 8;
+const NO_CHAINS: readonly (Verified | undefined)[] = Array.from({ length: REMEMBERED_CHAINS }, () => undefined);
 /** The tags of very long names, because a request looks up each of its names many times. */
 const LONG_NAMES = new WeakMap<Uint8Array, { readonly hash: KeyHash; readonly tag: number }>();
 
@@ -44,7 +46,9 @@ export class StoredHash implements BucketSource, FieldReader {
   private readonly partition: PartitionStore;
   /** The fields of a small collection. */
   private readonly fields: Uint8Array = EMPTY_BYTES;
-  private verified: Verified | undefined;
+  /** A hash table, since a Map would cost a small read more than it saves. */
+  private verified: (Verified | undefined)[] | undefined;
+  private verifiedCount = 0;
 
   /** @param view The first record, or undefined for a collection that does not exist yet. */
   constructor(partition: PartitionStore, key: Uint8Array, view: RecordView | undefined) {
@@ -129,11 +133,14 @@ export class StoredHash implements BucketSource, FieldReader {
   readIntact(bucket: number): Uint8Array | undefined {
     const inline = this.inFirstRecord(bucket);
     if (inline !== undefined) return inline;
-    let count = 0;
-    for (let known = this.verified; known !== undefined; known = known.next, count++)
+    const slot = bucket % REMEMBERED_CHAINS;
+    for (let known = this.verified?.[slot]; known !== undefined; known = known.next)
       if (known.bucket === bucket) return known.fields;
     const fields = this.records?.read(bucket, true);
-    if (fields !== undefined && count < REMEMBERED_BUCKETS) this.verified = { bucket, fields, next: this.verified };
+    if (fields !== undefined && this.verifiedCount++ < REMEMBERED_BUCKETS) {
+      const verified = (this.verified ??= NO_CHAINS.slice());
+      verified[slot] = { bucket, fields, next: verified[slot] };
+    }
     return fields;
   }
 

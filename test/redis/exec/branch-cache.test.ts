@@ -6,7 +6,7 @@ test('a branch is found again only for the same store, key and version', () => {
   const afterTwoReads = (): BranchCache => {
     const cache = new BranchCache();
     expect(cache.memoFor(store, key, 1)).toBeUndefined();
-    cache.memoFor(store, key, 1)?.offer(7, { copy: () => branch });
+    cache.memoFor(store, key, 1)?.offer(7, branch);
     return cache;
   };
   expect(afterTwoReads().memoFor(store, Buffer.from('key'), 1)?.get(7)).toBe(branch);
