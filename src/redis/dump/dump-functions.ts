@@ -5,7 +5,7 @@
  */
 import { toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { crc64 } from './dump-format.js';
+import { crc64 } from './crc64.js';
 import { DumpError, DumpReader, lengthBytes } from './dump-strings.js';
 
 export const LIBRARY_OPCODE = 245;

@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { finished } from '../../../src/base/paced.js';
-import { crc64, decodeDump, DumpError, encodeDump, encodeCollectionDump } from '../../../src/redis/dump/dump-format.js';
+import { crc64 } from '../../../src/redis/dump/crc64.js';
+import { decodeDump, DumpError, encodeDump, encodeCollectionDump } from '../../../src/redis/dump/dump-format.js';
 import { encodeFields } from '../../../src/store/hashes/fields.js';
 import { elementsIn } from '../../../src/types/elements.js';
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { crc64, decodeDump, DumpError } from '../../../src/redis/dump/dump-format.js';
+import { crc64 } from '../../../src/redis/dump/crc64.js';
+import { decodeDump, DumpError } from '../../../src/redis/dump/dump-format.js';
 import { CommandsOnAStore } from '../collections/commands-on-a-store.js';
 
 /** By Redis 7.0.15: four entries, of which `ann` has read three and acknowledged the first; the second is deleted. */
