@@ -39,6 +39,7 @@ import { Compression } from './compression/compression.js';
 import type { PackedTotals } from './compression/packed-writes.js';
 import { LeaseReader } from './control/ecc/lease-memory.js';
 import type { ControlEvent } from './control/events.js';
+import { Captures } from './data/capture.js';
 import type { DataPlane, DataStats, EccReport, ScrubRun } from './data/data-plane.js';
 import type { PendingRequest } from './data/pending-request.js';
 import { Reporter, reportOf } from './ecc/data-report.js';
@@ -51,6 +52,7 @@ import { MapLog } from './ecc/map-log.js';
 import { freeBytesOf, statsOf, underCap } from './ecc/memory-stats.js';
 import { type Holdable, nearRules } from './ecc/partition/near-holds.js';
 import type { PartitionService } from './ecc/partition/partition-service.js';
+import { partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
 import { RestoredImages } from './ecc/restored-images.js';
 import { Ticks } from './ecc/ticks.js';
@@ -84,6 +86,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   /** Memory for outgoing values. */
   private readonly slab = new ByteSlab();
   private readonly restoredImages: RestoredImages;
+  readonly captures: Captures;
   readonly checkpoints: Checkpoints | undefined;
   /** The index of the map that is passed to the groups. */
   private newestIndex = 0;
@@ -120,6 +123,17 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       view: () => this.currentView,
       stores: () => this.stores,
       submit: (requests, onTaken) => deps.submit(requests, onTaken),
+    });
+    this.captures = new Captures({
+      scheduler,
+      packer: this.compression.packer,
+      registry: () => this.currentView?.registry,
+      partitions: () => {
+        const parts = { k: this.map.k, routes: this.router, guarded: this.guarded.bind(this) };
+        return Promise.resolve(
+          [...(this.groups?.groups.values() ?? [])].flatMap((group) => partitionsToCut(group, parts)),
+        );
+      },
     });
     this.checkpoints = deps.disk && this.newCheckpoints(deps.disk);
     this.leaving = new Leave(self, scheduler);
@@ -216,6 +230,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   stop(): void {
     this.stopped = true;
     this.ticks.stop();
+    this.captures.stop();
     this.compression.stop();
     this.mapLog.stop();
     this.checkpoints?.stop();
@@ -481,6 +496,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       shortage: () => this.router.shortage,
       troubles: this.troubles,
       routes: this.router,
+      gate: this.captures.gate,
       giveBack: (pending) => this.router.giveBack(pending),
       onRoles: () => this.router.onRoles(),
       onReportDue: () => this.report(),

@@ -284,6 +284,12 @@ export const LIMITS = {
   maxCrossPartitionBytes: 16 * MIB,
   /** A partition with more bytes of unresolved transactions accepts no further ones. A transfer's first message has them all. */
   maxNoteBytes: 4 * MIB,
+  /** The longest that a backup pauses writes, if its collector dies or a node is slow. */
+  maxCapturePauseMs: 800,
+  /** A node releases a capture that is not read for this long. */
+  captureIdleMs: 10_000,
+  /** The segments that a node may hold only for a backup, in addition to a share of its data (store/snapshot/cut-segments.ts). */
+  captureCopyBytes: 8 * MIB,
   /**
    * Limits the bytes queued for the socket of a forwarding link. Above this, requests are refused and replies with
    * values take another route.

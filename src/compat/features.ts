@@ -81,6 +81,8 @@ export const FEATURE_VERSIONS = {
   crossPartition: 9,
   /** Every node executes the Redis commands that this version adds, such as those for bitmaps. */
   valkey9Commands: 9,
+  /** Every node takes part in backups (actors/data/capture.ts). */
+  capture: 9,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -34,6 +34,11 @@ export class ValuePacker {
     return this.openNumber;
   }
 
+  /** All dictionaries that values may be compressed with. */
+  get known(): readonly NumberedDictionary[] {
+    return [...this.dictionaries].map(([number, { bytes }]) => ({ number, bytes }));
+  }
+
   /** Whether there are closed dictionaries, which some values may still be compressed with. */
   get hasClosed(): boolean {
     return this.dictionaries.size > (this.openNumber === 0 ? 0 : 1);

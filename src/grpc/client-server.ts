@@ -11,11 +11,12 @@ import type {
   ServerUnaryCall,
   ServerWritableStream,
 } from '@grpc/grpc-js';
+import { CAPTURE_STEPS } from '../actors/data/capture.js';
 import type { ScrubProgress, ScrubRun } from '../actors/data/data-plane.js';
 import type { DataPeer } from '../actors/ecc/ports.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { assert } from '../base/assert.js';
-import { asDcacheError } from '../base/errors.js';
+import { asDcacheError, DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { errorFields, type Logger } from '../base/log.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
@@ -35,6 +36,7 @@ import {
   type AcceptLossRequest,
   type ActivityRequest,
   type AddNodeRequest,
+  type CaptureRequest,
   ClusterDefinition,
   type EccStatus,
   type FindScriptRequest,
@@ -238,6 +240,13 @@ export class ClientServer {
       findScript: cluster('find-script', 'admin', ({ digest }: FindScriptRequest) =>
         Promise.resolve({ text: admin.findScript(digest) }),
       ),
+      capture: cluster('capture', 'admin', (request: CaptureRequest, authContext) => {
+        authContext?.mayBackUp();
+        const step = CAPTURE_STEPS.find((known) => known === request.step);
+        if (step === undefined)
+          throw new DcacheError('INVALID_ARGUMENT', `a capture has the steps ${CAPTURE_STEPS.join(', ')}`);
+        return admin.capture({ ...request, step });
+      }),
       scrub: (call: ServerWritableStream<ScrubRequest, ScrubResponse>) => {
         this.admit(call, (authContext) => {
           authContext.may('admin');

@@ -3,6 +3,7 @@
  * the Raft leader.
  */
 import type { ControlActor } from '../actors/control/control-actor.js';
+import type { CaptureReply, CaptureRequest } from '../actors/data/capture.js';
 import type { ScrubRun } from '../actors/data/data-plane.js';
 import { noLeaderError } from '../actors/data/request-router.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
@@ -236,6 +237,10 @@ export class NodeAdmin implements ClusterAdmin {
 
   scrub(): ScrubRun {
     return this.deps.plane.scrub();
+  }
+
+  capture(request: CaptureRequest): Promise<CaptureReply> {
+    return this.deps.plane.captures.step(request);
   }
 
   private requireFeature(feature: Feature, what: string): void {

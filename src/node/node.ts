@@ -48,6 +48,7 @@ import { TopologyUpdates, topologyOf } from '../service/topology.js';
 import { KeyWatch } from '../store/watch/key-watch.js';
 import { ActivityWatch } from './activity-watch.js';
 import { ClientFailover } from './client-failover.js';
+import { NodeBackups } from './backup/node-backups.js';
 import { NodeAdmin } from './cluster-admin.js';
 import { UNDONE } from '../reports/status/sentences.js';
 import type { NodeConfig } from './config.js';
@@ -257,6 +258,12 @@ export class Node {
       service,
       scripts: this.scripts,
       registry: this.admin.registry,
+      backups: new NodeBackups({
+        dataFolder: config.dataFolder,
+        dialer: this.security.dialer,
+        report: () => this.admin.clusterReport(),
+        logger: logger.child('backup'),
+      }),
       pubSub: this.pubSub,
       runId: randomBytes(20).toString('hex'),
       sentinel,

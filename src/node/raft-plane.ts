@@ -2,6 +2,7 @@
 import { Compression } from '../actors/compression/compression.js';
 import type { PackedTotals } from '../actors/compression/packed-writes.js';
 import type { ControlEvent } from '../actors/control/events.js';
+import { Captures, type PartitionToCut } from '../actors/data/capture.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
 import { DataSide } from '../actors/raft-mode/data-side.js';
 import { Router } from '../actors/raft-mode/raft-router.js';
@@ -10,6 +11,8 @@ import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { LinkForwarder } from '../grpc/session/link-forwarder.js';
 import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { DcacheError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import { answerTo } from '../service/ask.js';
 import type { ClusterView } from '../cluster/view.js';
 import type { Caller, KvRequest } from '../store/requests.js';
 import { SegmentKvStore } from '../store/segment-kv-store.js';
@@ -22,6 +25,7 @@ export class RaftPlane implements NodePlane, DataPlane {
   readonly store = this;
   readonly map = undefined;
   readonly ecc = undefined;
+  readonly captures: Captures;
   private readonly router: Router;
   private readonly dataSide: DataSide;
   private readonly forwarder: LinkForwarder;
@@ -84,6 +88,21 @@ export class RaftPlane implements NodePlane, DataPlane {
       },
       onFailure,
     });
+    this.captures = new Captures({
+      scheduler: eventLoopScheduler,
+      packer: compression.packer,
+      registry: () => this.currentView?.registry,
+      partitions: () => this.partitionsToCut(),
+    });
+  }
+
+  private async partitionsToCut(): Promise<readonly PartitionToCut[]> {
+    const { router, dataSide, kvStore } = this;
+    // A read is answered here once this node has applied its ReadIndex.
+    await answerTo((caller) => router.ask({ type: 'count' }, LIMITS.defaultRequestTimeoutMs, false, caller));
+    const settled: PartitionToCut['settled'] = () =>
+      dataSide.isBetweenEntries ? { store: kvStore.segmentStore, timeMs: router.readTimeMs() } : undefined;
+    return [{ number: 0, settled }];
   }
 
   get loader(): DataSide {
@@ -122,6 +141,7 @@ export class RaftPlane implements NodePlane, DataPlane {
   }
 
   stop(): void {
+    this.captures.stop();
     this.compression.stop();
     this.router.stop();
     this.dataSide.stop();

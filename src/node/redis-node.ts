@@ -9,6 +9,7 @@ import { Tunings } from '../redis/commands/tunings.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { isLoopback, parseAddress } from '../base/address.js';
 import type { NodeRegistry } from '../service/node-registry.js';
+import type { NodeBackups } from './backup/node-backups.js';
 import type { NodeConfig } from './config.js';
 import { VERSION } from './version.js';
 import { DerivedMemoryRules } from './memory-limit.js';
@@ -22,6 +23,7 @@ export interface RedisNodeDeps {
   readonly service: RpcServer;
   readonly scripts: NodeScripts;
   readonly registry: NodeRegistry;
+  readonly backups: NodeBackups;
   readonly pubSub: PubSub;
   readonly runId: string;
 }
@@ -59,6 +61,7 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     pubSub,
     functions: new FunctionLibraries(deps.registry),
     pause: new ClientPause(deps.registry),
+    backups: deps.backups,
     tunings: new Tunings(),
     servesUsersOnly: servesUsersOnly(config, listen),
     hangsUp: config.redisHangsUp && serverMode !== 'sentinel',

@@ -57,6 +57,7 @@ export class RedisPorts {
   async open(): Promise<void> {
     const { config, plane, sentinel } = this.deps;
     const { redis, redisCluster, redisSentinel } = config;
+    await this.deps.backups.start();
     const owners = new SlotOwnersOfNode(config.nodeId, redisCluster?.address ?? '', plane.store);
     await this.openPort(redis, { serverMode: 'standalone' }, { flag: '--redis-listen' });
     await this.openPort(
@@ -78,6 +79,7 @@ export class RedisPorts {
   }
 
   async close(graceMs: number): Promise<void> {
+    this.deps.backups.stop();
     await Promise.all([...this.ports.values()].map(({ server }) => server.close(graceMs)));
   }
 

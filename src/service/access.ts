@@ -245,6 +245,13 @@ export class AuthContext {
     if (!hasRole(user, role)) throw notAllowed(user, role);
   }
 
+  /** Works like `may`, for a backup, which reveals all keys. */
+  mayBackUp(): void {
+    this.may('admin');
+    if ((this.user?.prefixes.length ?? 0) > 0)
+      throw new DcacheError('NOT_ALLOWED', 'a user that is restricted to key prefixes may not read a backup');
+  }
+
   /**
    * Authorizes a request, and throws NOT_AUTHENTICATED or NOT_ALLOWED if it is refused. Do not call it while the client
    * must wait.

@@ -1,4 +1,5 @@
 /** The administrative queries and changes that any node of a cluster offers. node/cluster-admin.ts implements them. */
+import type { CaptureReply, CaptureRequest } from '../actors/data/capture.js';
 import type { ScrubRun } from '../actors/data/data-plane.js';
 import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
@@ -54,6 +55,8 @@ export interface ClusterAdmin {
   findScript(digest: string): Uint8Array | undefined;
   /** Starts a scrub of this node, or speeds up the one in progress. Throws as DataPlane.scrub does. */
   scrub(): ScrubRun;
+  /** Executes one step of a backup on this node. */
+  capture(request: CaptureRequest): Promise<CaptureReply>;
 }
 
 /** A UserChange as an operator requests it, with the plain-text password. */

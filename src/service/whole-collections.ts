@@ -23,6 +23,14 @@ export function isTemporary(name: string): boolean {
   return name.endsWith(TEMPORARY_MARK, name.length - 18);
 }
 
+/** Follows the mark if the key holds a complete value, which SWAPDB has moved aside. */
+export const SWAP_LABEL = 'swap';
+
+/** Returns whether a key in Latin-1 is that of a partial copy, which a backup skips. */
+export function isUnfinished(name: string): boolean {
+  return isTemporary(name) && !name.startsWith(SWAP_LABEL, name.length - 18);
+}
+
 /** Splits fields into chunks that each fit in one change. */
 export function* chunksOf(fields: Iterable<Field>): Generator<readonly Field[]> {
   let chunk: Field[] = [];

@@ -57,7 +57,7 @@ export class List implements OpenCollection {
   }
 
   /** Works like `CountedBTree.pageAt`. */
-  private pageAt(index: number): { readonly page: Page; readonly first: number } {
+  pageAt(index: number): { readonly page: Page; readonly first: number } {
     const { tree, treeStart } = this;
     const { buffer } = tree.header;
     if (buffer !== undefined && (index < treeStart || index >= treeStart + tree.count))

@@ -97,6 +97,7 @@ export const NO_ADMIN: ClusterAdmin = {
   setUser: notAsked,
   removeUser: notAsked,
   listUsers: notAsked,
+  capture: notAsked,
   findScript: () => undefined,
   scrub: () => {
     throw new Error('not part of this test');

@@ -1,4 +1,5 @@
 /** The Redis port of a node, in front of a fake cache. */
+import { Readable } from 'node:stream';
 import { FunctionLibraries } from '../../src/redis/functions/function-libraries.js';
 import { ClientPause } from '../../src/redis/server/client-pause.js';
 import type { RedisNode } from '../../src/redis/server/redis-client.js';
@@ -32,6 +33,12 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     scripts,
     functions: new FunctionLibraries(registry),
     pause: new ClientPause(registry),
+    backups: {
+      folder: '/data',
+      status: { savedAtMs: 0, saves: 0, hasFailed: false },
+      save: () => Promise.resolve('this node has no disk'),
+      withRdb: (use) => use(() => Readable.from([Buffer.from('REDIS'), Buffer.from('0010')])),
+    },
     tunings: new Tunings(),
     pubSub,
     broker: pubSub,

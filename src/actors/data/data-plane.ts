@@ -12,6 +12,7 @@ import type { SegmentStore } from '../../store/segments/segment-store.js';
 import type { PackedTotals } from '../compression/packed-writes.js';
 import type { ControlEvent } from '../control/events.js';
 import type { Holdable } from '../ecc/partition/near-holds.js';
+import type { Captures } from './capture.js';
 
 export interface DataPlane {
   /**
@@ -51,6 +52,8 @@ export interface DataPlane {
    * repair from, and NO_LEADER while the node is not yet part of the cluster.
    */
   scrub(): ScrubRun;
+  /** This node's part in backups. */
+  readonly captures: Pick<Captures, 'step'>;
   /** Refuses all requests with this reason, until it is called with undefined. */
   setOutOfService(reason: string | undefined): void;
   /** A human-readable reason why this node cannot serve now, or undefined if it can. */

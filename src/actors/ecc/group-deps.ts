@@ -8,6 +8,7 @@ import type { ScriptEngine } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
+import type { TransactionGate } from '../data/transaction-gate.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { Slices } from '../runtime/slices.js';
 import type { GroupSteps } from './group-steps.js';
@@ -54,6 +55,7 @@ export interface NodeDeps {
   shortage(): DcacheError | undefined;
   readonly troubles: UnavailableGroups;
   readonly routes: PartitionRoutes;
+  readonly gate: TransactionGate;
   giveBack(pending: PendingRequest): void;
   /** Returns the error for writes while the journal waits for a failed disk. */
   diskTrouble(): DcacheError | undefined;

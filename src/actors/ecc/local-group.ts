@@ -243,7 +243,7 @@ export class LocalGroup implements GroupPort {
 
   private newService(position: number, primary: LedPartition): PartitionService {
     const { id } = this;
-    const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes, routes, wallMs } = this.deps;
+    const { spec, lease: leases, scheduler, slices, logger, metrics, pieceSizes, routes, gate, wallMs } = this.deps;
     const lease = new GroupLease(leases, id);
     const clock = new PartitionClock(primary, {
       wallMs,
@@ -272,7 +272,7 @@ export class LocalGroup implements GroupPort {
       holds: this.holds.get(position) ?? this.newHolds(position),
       confirmation: this.confirmation,
       decisions: new Decisions(primary, this.replica.epoch),
-      transactions: { partition: id * spec.k + position, epoch: this.replica.epoch, routes, metrics, wallMs },
+      transactions: { partition: id * spec.k + position, epoch: this.replica.epoch, routes, gate, metrics, wallMs },
       rebuilder: this.recovery,
       largestWriteBytes: () => spec.memory.largestWriteBytes,
       onMemoryFreed: (movedBytes, evictions) => {

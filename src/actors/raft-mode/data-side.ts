@@ -48,6 +48,11 @@ export class DataSide {
     return this.restoring && this.deps.stateMachine.appliedIndex === 0;
   }
 
+  /** Whether the store is the result of whole entries. */
+  get isBetweenEntries(): boolean {
+    return !this.restoring && !this.deps.router.isWithinEntry;
+  }
+
   stop(): void {
     this.stopped = true;
   }

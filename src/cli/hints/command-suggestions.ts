@@ -21,7 +21,7 @@ const OTHER_WORDS: ReadonlyMap<string, string> = new Map(
     'kv expire': 'pexpire',
     'kv ttl': 'pttl',
     'kv exists': 'has',
-    'kv dump': 'export backup',
+    'kv dump': 'export',
     'kv load': 'import restore copy migrate',
     'cluster status': 'info stats state health ping nodes members ps top count size dbsize',
     'cluster status --watch': 'monitor watch',

@@ -43,6 +43,11 @@ export class OutputFile {
     return this.sink.fd === 1;
   }
 
+  /** The directory in which the content is assembled, or undefined if it is written directly. */
+  get temporaryFolder(): string | undefined {
+    return this.sink instanceof Replacement ? dirname(this.sink.temporary) : undefined;
+  }
+
   write(content: string | Uint8Array): void {
     this.attempt(() => writeAll(this.sink.fd, typeof content === 'string' ? Buffer.from(content) : content));
   }
@@ -144,7 +149,7 @@ class Replacement implements Sink {
   private readonly target: string;
   private readonly mode: number | undefined;
   private readonly previous: fs.Stats | undefined;
-  private readonly temporary: string;
+  readonly temporary: string;
   private readonly isBesideTarget: boolean;
   readonly fd: number;
   private readonly cancelCleanup: () => void;

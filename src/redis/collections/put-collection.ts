@@ -113,12 +113,13 @@ async function transact(
  * Returns a temporary key. It has `key` as its prefix, so it is in the same database and the same user may write it.
  * Its last bytes are chosen to put it in the same hash slot.
  */
-export function keyBeside(key: Uint8Array): Buffer {
+export function keyBeside(key: Uint8Array, label = ''): Buffer {
   const slot = slotOf(key);
   // A checksum goes on as if the bytes that follow had it added, and stood alone.
   const pair = (pairsBySlot ??= findPairs())[slot] ?? 0;
   for (;;) {
-    const other = Buffer.concat([key, Buffer.from(`${TEMPORARY_MARK}${randomBytes(8).toString('hex')}..`)]);
+    const unique = label + randomBytes(8).toString('hex').slice(label.length);
+    const other = Buffer.concat([key, Buffer.from(`${TEMPORARY_MARK}${unique}..`)]);
     const end = other.length - 2;
     other.writeUInt16BE(pair ^ crc16(other, 0, end), end);
     // Unless a brace has come of it.

@@ -1,4 +1,5 @@
 /** Lists all commands of the Redis port. The output of COMMAND and the manual are generated from this table. */
+import { SAVE_COMMANDS } from '../backup/save-commands.js';
 import { BLOCKING_COMMANDS } from '../collections/blocking-commands.js';
 import { LIST_COMMANDS } from '../collections/list-commands.js';
 import { SET_COMMANDS } from '../collections/set-commands.js';
@@ -70,6 +71,7 @@ const groups = [
   CLUSTER_COMMANDS,
   MONITORING_COMMANDS,
   REPLICATION_COMMANDS,
+  SAVE_COMMANDS,
   PUBSUB_COMMANDS,
   serverCommands(table),
   aclCommands(table),

@@ -1,5 +1,6 @@
 /** Implements the commands that query the node itself: INFO, CONFIG, COMMAND and others that tools probe. */
 import { setTimeout } from 'node:timers/promises';
+import { saveFields } from '../backup/backups.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, syntaxError, word } from '../exec/command.js';
 import { categoriesOf, keySpecifications } from '../exec/command-rows.js';
 import { REDIS_VERSION } from './connection-commands.js';
@@ -267,7 +268,7 @@ const SECTIONS: Sections = {
   memory: ({ node }) => memory(node),
   persistence: ({ node }) => ({
     loading: Number(node.isLoading),
-    rdb_bgsave_in_progress: 0,
+    ...saveFields(node.backups.status),
     aof_enabled: Number(node.logsWrites),
     loss_generation: node.service.topology.current.lossGenerations.reduce((sum, each) => sum + each, 0),
   }),

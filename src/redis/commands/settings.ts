@@ -3,6 +3,7 @@ import { LIMITS } from '../../base/limits.js';
 import { EVENT_LETTERS, settingOf } from '../../links/pubsub/notifications.js';
 import { MAX_SLOW_REQUESTS, SLOW_MS } from '../../reports/activity/slow-requests.js';
 import { DATABASES } from '../../store/databases.js';
+import { DUMP_FILE } from '../backup/backups.js';
 import { arg, CommandError, word } from '../exec/command.js';
 import { OK, type Reply } from '../resp/replies.js';
 import type { RedisClient, RedisNode } from '../server/redis-client.js';
@@ -31,6 +32,8 @@ export function settingsOf(node: RedisNode): Readonly<Record<string, string>> {
     [KEY_EVENTS]: node.pubSub.notifications.setting,
     timeout: '0',
     save: '',
+    dir: node.backups.folder,
+    dbfilename: DUMP_FILE,
     appendonly: node.logsWrites ? 'yes' : 'no',
     'replica-read-only': 'yes',
     'slave-read-only': 'yes',

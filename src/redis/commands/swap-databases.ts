@@ -6,7 +6,7 @@ import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import type { Ask } from '../../service/ask.js';
-import { TEMPORARY_MARK } from '../../service/whole-collections.js';
+import { SWAP_LABEL, TEMPORARY_MARK } from '../../service/whole-collections.js';
 import { keyIn } from '../../store/databases.js';
 import { keyBeside } from '../collections/put-collection.js';
 import { executeAtomically } from '../exec/atomic-commands.js';
@@ -115,7 +115,7 @@ function swapDatabases(client: RedisClient, args: readonly Buffer[]): Reply | Pr
   if (first === second) return OK;
   const swapOf = (name: string): Swap => {
     const key = Buffer.from(keyIn(first, fromLatin1(name)));
-    return [key, Buffer.from(keyIn(second, fromLatin1(name))), keyBeside(key)];
+    return [key, Buffer.from(keyIn(second, fromLatin1(name))), keyBeside(key, SWAP_LABEL)];
   };
   return client.requests.alone(async (ask) => {
     const names = await namesIn(client, [first, second]);

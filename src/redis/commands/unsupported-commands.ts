@@ -27,10 +27,10 @@ const ALL: readonly Absent[] = [
     names: 'DIGEST INCREX XCFGSET XIDMPRECORD XNACK',
   },
   {
-    what: 'Replication and RDB/AOF',
-    why: 'the cluster replicates and persists data itself; `dcache kv dump` exports it',
-    reason: 'Redis replication, RDB snapshots and AOF are not supported; use dcache cluster persist or dcache kv dump',
-    names: 'BGREWRITEAOF BGSAVE FAILOVER LASTSAVE MIGRATE PSYNC REPLCONF REPLICAOF RESTORE-ASKING SAVE SLAVEOF SYNC',
+    what: 'Replication and AOF',
+    why: 'the cluster replicates and persists data itself; a [backup](../operations/backup.md) exports it',
+    reason: 'Redis replication and AOF are not supported; use dcache cluster persist or dcache backup',
+    names: 'BGREWRITEAOF FAILOVER MIGRATE PSYNC REPLICAOF RESTORE-ASKING SLAVEOF',
   },
   {
     what: 'Sentinel',

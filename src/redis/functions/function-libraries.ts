@@ -11,10 +11,16 @@ import { LuaError } from '../../lua/values.js';
 import type { NodeRegistry } from '../../service/node-registry.js';
 import { CommandError } from '../exec/command.js';
 import { LIBRARY_SHEBANG } from '../scripts/shebang.js';
-import type { Libraries, Library, LibraryFunction, LoadPolicy } from './library.js';
+import {
+  type Libraries,
+  type Library,
+  LIBRARY_PREFIX,
+  libraryCodesIn,
+  type LibraryFunction,
+  type LoadPolicy,
+} from './library.js';
 import { INVALID_NAME, NAME, registerFunctions } from './registration.js';
 
-const PREFIX = 'function:';
 /** The top level also runs at every call, within the budget of that call. */
 const LOAD_BOUNDS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptMemoryBytes / 2 };
 /** Every node loads all libraries in one event-loop iteration, so their total cost is limited too. */
@@ -54,15 +60,15 @@ export class FunctionLibraries implements Libraries {
       indexFunctions(result);
       checkTotalSteps(result);
       const removed = policy === 'flush' ? others.map(({ name }) => ({ name, code: '' })) : [];
-      return [...removed, ...added].map(({ name, code }): RegistryEntry => [PREFIX + name, code]);
+      return [...removed, ...added].map(({ name, code }): RegistryEntry => [LIBRARY_PREFIX + name, code]);
     });
     return names;
   }
 
   delete(name: string): Promise<void> {
     return this.registry.update(() => {
-      if (!this.registry.entries.has(PREFIX + name)) throw new CommandError('ERR Library not found');
-      return [[PREFIX + name, '']];
+      if (!this.registry.entries.has(LIBRARY_PREFIX + name)) throw new CommandError('ERR Library not found');
+      return [[LIBRARY_PREFIX + name, '']];
     });
   }
 
@@ -70,9 +76,7 @@ export class FunctionLibraries implements Libraries {
     const { entries } = this.registry;
     if (entries === this.parsedFrom) return;
     const known = new Map(this.libraries.map((library) => [library.code, library]));
-    this.libraries = [...entries].flatMap(([name, code]) =>
-      name.startsWith(PREFIX) ? (known.get(code) ?? parseLibrary(code)) : [],
-    );
+    this.libraries = libraryCodesIn(entries).map((code) => known.get(code) ?? parseLibrary(code));
     this.functions = indexFunctions(this.libraries);
     this.parsedFrom = entries;
   }

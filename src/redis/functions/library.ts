@@ -28,3 +28,10 @@ export interface Libraries {
   load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]>;
   delete(name: string): Promise<void>;
 }
+
+/** The prefix of a library's name in the cluster's registry. */
+export const LIBRARY_PREFIX = 'function:';
+
+export function libraryCodesIn(entries: Iterable<readonly [name: string, value: string]>): readonly string[] {
+  return [...entries].flatMap(([name, code]) => (name.startsWith(LIBRARY_PREFIX) ? code : []));
+}

@@ -1,4 +1,5 @@
 /** Holds a node's state for one Redis connection, and everything that commands need. */
+import type { Socket } from 'node:net';
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
@@ -12,6 +13,7 @@ import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/waits.js';
 import { keyIn, nameOf } from '../../store/databases.js';
 import type { ScriptEngine } from '../../store/scripts.js';
+import type { Backups } from '../backup/backups.js';
 import type { Tunings } from '../commands/tunings.js';
 import type { CommandFacts } from '../exec/command-facts.js';
 import { OrderedRequests } from '../exec/ordered-requests.js';
@@ -72,6 +74,7 @@ export interface RedisNode {
     readonly findElsewhere: (digest: string) => Promise<Uint8Array | undefined>;
   };
   readonly functions: Libraries;
+  readonly backups: Backups;
   readonly pause: ClientPause;
   readonly pubSub: PubSub;
   /** The source of messages for `SUBSCRIBE` on this port. */
@@ -147,6 +150,8 @@ export class RedisClient {
   onWait: (waits: boolean) => void = () => undefined;
   /** Closes the connection immediately. The connection sets this. */
   cutOff: () => void = () => undefined;
+  /** Lets a barrier command write to the socket itself, unless other output may come. The connection sets this. */
+  takeSocket: () => Socket | undefined = () => undefined;
   /** Executes a queued command on its own, and returns a failure as an error reply. The connection sets this. */
   run: (queued: QueuedCommand) => Promise<Reply> = () => Promise.resolve(null);
   /** Whether EXEC is running, during which no command blocks. */

@@ -126,6 +126,10 @@ export class RedisConnection implements Holder, SocketReader {
     client.hangUp = () => this.shutDown();
     client.onWait = (waits) => this.onWait(waits);
     client.cutOff = () => this.cutOff();
+    client.takeSocket = () => {
+      this.flush();
+      return this.places.length > 1 || client.isListening || client.tracking !== undefined ? undefined : socket;
+    };
     client.run = ({ command, args }) =>
       Promise.resolve(this.run(command, args)).catch((error: unknown) => this.failure(command, error));
     socket.setNoDelay(true);

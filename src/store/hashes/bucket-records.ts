@@ -13,7 +13,7 @@ import { assert } from '../../base/assert.js';
 import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { decodeHeadValue } from '../segments/fragments.js';
 import type { Location } from '../segments/layout.js';
-import type { PartitionStore } from '../segments/partition-store.js';
+import type { PartitionStore, RecordSource } from '../segments/partition-store.js';
 import { isHead, RECORD_BUCKET, RECORD_HEAD, type RecordView } from '../segments/record.js';
 import { bucketAt, bucketCount, type BucketTables, hasBucket, ROOT_BUCKET } from './bucket-tables.js';
 import { FieldCursor } from './fields.js';
@@ -66,13 +66,13 @@ export type VisitContent = (bytes: Uint8Array, location: Location | undefined) =
 export class NumberedRecords {
   readonly home: Uint8Array;
   readonly run: number;
-  protected readonly partition: PartitionStore;
+  protected readonly partition: RecordSource;
   /** The number of fragments or buckets. */
   readonly count: number;
   private readonly homeTag: number;
 
   /** @param home The home key, which is borrowed for as long as this object is used. */
-  constructor(partition: PartitionStore, home: Uint8Array, run: number, count: number) {
+  constructor(partition: RecordSource, home: Uint8Array, run: number, count: number) {
     this.partition = partition;
     this.home = home;
     this.homeTag = partition.keyTag(home);
@@ -112,7 +112,7 @@ export class BucketRecords extends NumberedRecords {
   private readonly listed: ReadonlyMap<number, number>;
   private readonly head: BucketsOfHead;
 
-  constructor(partition: PartitionStore, key: Uint8Array, head: BucketsOfHead) {
+  constructor(partition: RecordSource, key: Uint8Array, head: BucketsOfHead) {
     super(partition, head.home ?? key, head.run, bucketCount(head));
     this.listed = head.pieces;
     this.head = head;
@@ -230,7 +230,7 @@ export class BucketRecords extends NumberedRecords {
 }
 
 /** Returns the records that the head in `view` describes. They are valid until the next change to the store. */
-export function recordsUnder(partition: PartitionStore, view: RecordView): NumberedRecords {
+export function recordsUnder(partition: RecordSource, view: RecordView): NumberedRecords {
   if (view.kind !== RECORD_HEAD) return new BucketRecords(partition, view.key(), decodeHashHead(view));
   const { version, count } = decodeHeadValue(view);
   return new NumberedRecords(partition, view.key(), version, count);

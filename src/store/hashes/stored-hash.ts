@@ -4,7 +4,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { KeyHash } from '../index/key-hash.js';
 import type { FieldReader } from '../requests.js';
 import type { Location } from '../segments/layout.js';
-import type { PartitionStore } from '../segments/partition-store.js';
+import type { RecordSource } from '../segments/partition-store.js';
 import { RECORD_HASH_HEAD, type RecordView } from '../segments/record.js';
 import { BucketRecords } from './bucket-records.js';
 import { largeBytesFor, weightOf } from './bucket-sizes.js';
@@ -43,7 +43,7 @@ export class StoredHash implements BucketSource, FieldReader {
   readonly sweep: SweepSchedule | undefined;
   /** Whether `read` verifies each bucket, because nothing has done so before (segments-needed.ts). */
   verifies = false;
-  private readonly partition: PartitionStore;
+  private readonly partition: RecordSource;
   /** The fields of a small collection. */
   private readonly fields: Uint8Array = EMPTY_BYTES;
   /** A hash table, since a Map would cost a small read more than it saves. */
@@ -51,7 +51,7 @@ export class StoredHash implements BucketSource, FieldReader {
   private verifiedCount = 0;
 
   /** @param view The first record, or undefined for a collection that does not exist yet. */
-  constructor(partition: PartitionStore, key: Uint8Array, view: RecordView | undefined) {
+  constructor(partition: RecordSource, key: Uint8Array, view: RecordView | undefined) {
     this.partition = partition;
     if (view === undefined) return;
     this.version = view.version;

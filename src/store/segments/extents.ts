@@ -15,7 +15,7 @@ import { concatBytes } from '../../base/bytes.js';
 import { NumberedRecords, type VisitContent } from '../hashes/bucket-records.js';
 import { decodeHeadValue, encodeHeadValue, HEAD_VALUE_BYTES, hasExtents } from './fragments.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from './layout.js';
-import type { PartitionStore } from './partition-store.js';
+import type { RecordSource } from './partition-store.js';
 import type { RecordView } from './record.js';
 
 interface Extent {
@@ -53,7 +53,7 @@ export class Extents {
    * Returns the extents under a head, or undefined if they depend on a fragment that is not local or has a damaged
    * length. It overwrites `partition.found`.
    */
-  static of(partition: PartitionStore, head: RecordView): Extents | undefined {
+  static of(partition: RecordSource, head: RecordView): Extents | undefined {
     const extents = new Extents(partition.table.layout);
     const { count, valueBytes } = decodeHeadValue(head);
     extents.count = count;
@@ -132,14 +132,14 @@ export class Extents {
   }
 }
 
-function fragmentsUnder(partition: PartitionStore, head: RecordView): NumberedRecords {
+function fragmentsUnder(partition: RecordSource, head: RecordView): NumberedRecords {
   const { version, count } = decodeHeadValue(head);
   return new NumberedRecords(partition, head.key(), version, count);
 }
 
 /** Visits the borrowed parts of a range of a large string in order. It overwrites `partition.found`. */
 export function visitRange(
-  partition: PartitionStore,
+  partition: RecordSource,
   head: RecordView,
   from: number,
   end: number,

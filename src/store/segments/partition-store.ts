@@ -40,6 +40,13 @@ export interface TransferStart {
   readonly headless: readonly HeadlessFragment[];
 }
 
+/** What is needed to read a large value. The spool of a backup offers it too. */
+export interface RecordSource extends Readonly<
+  Pick<PartitionStore, 'hash' | 'index' | 'found' | 'unsettled' | 'keyTag' | 'findFragment' | 'isSound' | 'isReadable'>
+> {
+  readonly table: Pick<SegmentTable, 'layout'>;
+}
+
 export class PartitionStore implements LocationCommands {
   readonly table: SegmentTable;
   readonly pool: SlabPool;
@@ -126,8 +133,7 @@ export class PartitionStore implements LocationCommands {
         continue;
       }
       found.read(segment.bytes, offsetOf(location));
-      if (!isNumbered(found.kind) || found.version !== version || found.number !== number) continue;
-      if (found.keyEquals(key, 0, key.length)) return location;
+      if (found.isPartOf(key, version, number)) return location;
     }
     return 0;
   }

@@ -208,6 +208,13 @@ export class RecordView {
     return true;
   }
 
+  /** Returns whether this is fragment or bucket `number` of the value that `key` received at `version`. */
+  isPartOf(key: Uint8Array, version: number, number: number): boolean {
+    return (
+      isNumbered(this.kind) && this.version === version && this.number === number && this.keyEquals(key, 0, key.length)
+    );
+  }
+
   /** Returns the key, which is borrowed until the next change to the store. */
   key(): Uint8Array {
     return this.bytes.subarray(this.keyStart, this.keyEnd);

@@ -70,6 +70,8 @@ export class Segment {
    * local to this node. Records that cleaning moves keep their age.
    */
   usedAt: number;
+  /** Called while the bytes are still there, if a backup needs them (snapshot/cut-segments.ts). */
+  beforeDrop: ((segment: Segment) => void) | undefined = undefined;
   private liveBits: Uint8Array = EMPTY_BYTES;
   /** Empty until the first touch. */
   private touchedBits: Uint8Array = EMPTY_BYTES;
@@ -182,6 +184,7 @@ export class Segment {
 
   /** Releases the memory. The live bits stay, because the records are live although their bytes are not local. */
   dropBytes(): void {
+    if (this.block !== undefined) this.beforeDrop?.(this);
     if (this.block !== undefined) this.pool.free(this.block);
     this.block = undefined;
     this.bytes = EMPTY_BYTES;
@@ -314,7 +317,8 @@ function resized(bits: Uint8Array, heldBytes: number): Uint8Array {
   return other;
 }
 
-function bitAt(bits: Uint8Array, offset: number): boolean {
+/** Returns the bit of the span at `offset`. */
+export function bitAt(bits: Uint8Array, offset: number): boolean {
   const span = offset >>> SPAN_SHIFT;
   return (((bits[span >>> 3] ?? 0) >>> (span & 7)) & 1) !== 0;
 }

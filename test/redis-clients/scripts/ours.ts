@@ -36,6 +36,22 @@ export const OURS: Scripts = {
     ],
     ['PING', '+PONG'],
   ],
+  'backups, but no replicas': [
+    ['SAVE', '+OK'],
+    ['BGSAVE NOW', '-ERR syntax error'],
+    ['LASTSAVE 1', "-ERR wrong number of arguments for 'lastsave' command"],
+    ['CONFIG GET dbfilename', '*2 $10 dbfilename $8 dump.rdb'],
+    ['REPLCONF capa eof rdb-only 1', '+OK'],
+    ['REPLCONF rdb-filter-only functions', '-ERR Unrecognized REPLCONF option: rdb-filter-only'],
+    ['MULTI', '+OK'],
+    ['SYNC', '+QUEUED'],
+    ['EXEC', '*1 -ERR Command not allowed inside a transaction'],
+    [
+      'REPLCONF listening-port 6380',
+      '-ERR dcache cannot have Redis replicas; use redis-cli --rdb, or dcache migrate --to',
+    ],
+    ['SYNC', '-ERR dcache cannot have Redis replicas; use redis-cli --rdb, or dcache migrate --to'],
+  ],
   'what Redis has and dcache has not': [
     [
       'MIGRATE host 1',

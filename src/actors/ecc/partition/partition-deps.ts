@@ -73,8 +73,10 @@ export interface PartitionServiceDeps {
 export interface Serving {
   /** Whether this node has ceased to be the primary. */
   readonly hasEnded: boolean;
-  /** Whether new changes are blocked because the partition is about to be handed over. */
+  /** Whether new changes are blocked because the partition is paused or about to be handed over. */
   readonly isDraining: boolean;
+  /** Whether a backup is being cut, for which even a flush in progress waits. */
+  readonly isPaused: boolean;
   readonly news: KeyEventBuffer;
   /** Like `LedPartition.change`, but also notifies subscribers and schedules replication. */
   change<Result>(work: () => Result, isOneStep?: boolean): { readonly result: Result; readonly index: number };

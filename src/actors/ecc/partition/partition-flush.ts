@@ -62,7 +62,7 @@ export class PartitionFlush {
     if (pending.settled) return;
     if (this.service.hasEnded) return this.service.giveUp(pending);
     const goOn = (tag: number, total: number, last: number) => (): void => this.flushFrom(pending, tag, total, last);
-    const isHeldUp = primary.isFull || (this.service.isDraining && !pending.mayHaveApplied);
+    const isHeldUp = primary.isFull || this.service.isPaused || (this.service.isDraining && !pending.mayHaveApplied);
     if (!primary.serving || isHeldUp) return this.service.wait(pending, goOn(fromTag, removed, index));
     const { store } = primary;
     decisions.forgetMisses();

@@ -81,6 +81,7 @@ export class Coordinator {
   private async complete(all: readonly Queued[]): Promise<void> {
     const { scheduler, transactions } = this.deps;
     for (let tries = 0; ; tries++) {
+      if (transactions.gate.isClosed && all[0]?.request.script.readsOnly !== true) await transactions.gate.untilOpen();
       if (this.freeSlots-- <= 0) await new Promise<void>((resolve) => this.waitingForSlot.push(resolve));
       const batch = all.filter(({ pending }) => !pending.settled);
       const next = await this.attempt(batch, tries);
@@ -98,7 +99,7 @@ export class Coordinator {
 
   private async attempt(batch: readonly Queued[], tries: number): Promise<Next> {
     const { scripts: engine, scheduler, logger, transactions } = this.deps;
-    const { partition, epoch, routes, metrics } = transactions;
+    const { partition, epoch, routes, gate, metrics } = transactions;
     const [first] = batch;
     if (this.service.hasEnded) for (const { pending } of batch) this.service.giveUp(pending);
     if (first === undefined || this.service.hasEnded) return 'done';
@@ -120,11 +121,18 @@ export class Coordinator {
       isWanted,
     });
     let mayBeCommitted = false;
+    let hasPassedGate = false;
     this.running.add(id);
     try {
       const answers = await attempt.execute(batch.map((queued) => queued.request));
       const isStopped = answers.some((answer) => answer.isStopped);
       if (isStopped && batch.length > 1) return 'separate';
+      if (!isStopped && attempt.hasWrites) {
+        // Waiting here would keep the locks, which block reads.
+        if (gate.isClosed) return 'conflict';
+        hasPassedGate = true;
+        gate.passed++;
+      }
       // A stopped program may have run on marked keys that never had these values at the same time.
       if (!isStopped || request.script.readsOnly) await attempt.prepare();
       if (!isStopped && attempt.hasWrites) {
@@ -149,6 +157,7 @@ export class Coordinator {
       return batch.length > 1 ? 'separate' : failAll(batch, failure);
     } finally {
       this.running.delete(id);
+      if (hasPassedGate) gate.passed--;
       if (!mayBeCommitted) void attempt.abort();
     }
   }

@@ -5,6 +5,7 @@ import type { Metrics } from '../../../base/metrics.js';
 import type { KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
 import type { ScriptedTransaction } from '../../../store/scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
+import type { TransactionGate } from '../../data/transaction-gate.js';
 import { decodeResponse, type Response } from './messages.js';
 
 /** The node's access to all partitions (ecc-router.ts). */
@@ -19,6 +20,7 @@ export interface TransactionDeps {
   readonly partition: number;
   readonly epoch: number;
   readonly routes: PartitionRoutes;
+  readonly gate: TransactionGate;
   readonly metrics: Metrics;
   readonly wallMs: () => number;
 }

@@ -540,6 +540,48 @@ export interface UserStatus {
   channels: Uint8Array[];
 }
 
+export interface CaptureRequest {
+  /** Identifies one attempt of one backup. */
+  id: string;
+  /** One of "open", "gate", "settle", "cut", "resume", "read" and "release", in this order. */
+  step: string;
+  /** How long writes may be paused. */
+  pauseMs: number;
+}
+
+export interface CaptureResponse {
+  /** The result of "resume". */
+  cut:
+    | NodeCut
+    | undefined;
+  /** The result of "read". Empty when all segments have been sent. */
+  segments: Uint8Array;
+}
+
+export interface NodeCut {
+  partitions: PartitionCut[];
+  /** Whether no partition has changed between "cut" and "resume". */
+  wasStill: boolean;
+  dictionaries: CutDictionary[];
+  /** The encoded registry, which holds the function libraries. */
+  registry: Uint8Array;
+}
+
+export interface PartitionCut {
+  partition: number;
+  sizeBytes: number;
+  /** The log time, and how far it is ahead of the wall clock. */
+  timeMs: number;
+  clockOffsetMs: number;
+  /** Keys with a lower version have been flushed. */
+  liveFrom: number;
+}
+
+export interface CutDictionary {
+  number: number;
+  bytes: Uint8Array;
+}
+
 function createBaseFindScriptRequest(): FindScriptRequest {
   return { digest: "" };
 }
@@ -4802,6 +4844,357 @@ export const UserStatus: MessageFns<UserStatus> = {
   },
 };
 
+function createBaseCaptureRequest(): CaptureRequest {
+  return { id: "", step: "", pauseMs: 0 };
+}
+
+export const CaptureRequest: MessageFns<CaptureRequest> = {
+  encode(message: CaptureRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.step !== "") {
+      writer.uint32(18).string(message.step);
+    }
+    if (message.pauseMs !== 0) {
+      writer.uint32(24).uint32(message.pauseMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CaptureRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCaptureRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.step = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.pauseMs = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCaptureResponse(): CaptureResponse {
+  return { cut: undefined, segments: NO_BYTES };
+}
+
+export const CaptureResponse: MessageFns<CaptureResponse> = {
+  encode(message: CaptureResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.cut !== undefined) {
+      NodeCut.encode(message.cut, writer.uint32(10).fork()).join();
+    }
+    if (message.segments.length !== 0) {
+      writer.uint32(18).bytes(message.segments);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CaptureResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCaptureResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.cut = NodeCut.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.segments = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeCut(): NodeCut {
+  return { partitions: [], wasStill: false, dictionaries: [], registry: NO_BYTES };
+}
+
+export const NodeCut: MessageFns<NodeCut> = {
+  encode(message: NodeCut, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.partitions) {
+      PartitionCut.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.wasStill !== false) {
+      writer.uint32(16).bool(message.wasStill);
+    }
+    for (const v of message.dictionaries) {
+      CutDictionary.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.registry.length !== 0) {
+      writer.uint32(34).bytes(message.registry);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeCut {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeCut();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.partitions.push(PartitionCut.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.wasStill = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.dictionaries.push(CutDictionary.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.registry = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePartitionCut(): PartitionCut {
+  return { partition: 0, sizeBytes: 0, timeMs: 0, clockOffsetMs: 0, liveFrom: 0 };
+}
+
+export const PartitionCut: MessageFns<PartitionCut> = {
+  encode(message: PartitionCut, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.partition !== 0) {
+      writer.uint32(8).uint32(message.partition);
+    }
+    if (message.sizeBytes !== 0) {
+      writer.uint32(16).uint64(message.sizeBytes);
+    }
+    if (message.timeMs !== 0) {
+      writer.uint32(24).uint64(message.timeMs);
+    }
+    if (message.clockOffsetMs !== 0) {
+      writer.uint32(32).uint64(message.clockOffsetMs);
+    }
+    if (message.liveFrom !== 0) {
+      writer.uint32(40).uint64(message.liveFrom);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PartitionCut {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePartitionCut();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.partition = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.sizeBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.clockOffsetMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.liveFrom = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCutDictionary(): CutDictionary {
+  return { number: 0, bytes: NO_BYTES };
+}
+
+export const CutDictionary: MessageFns<CutDictionary> = {
+  encode(message: CutDictionary, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint32(message.number);
+    }
+    if (message.bytes.length !== 0) {
+      writer.uint32(18).bytes(message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CutDictionary {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCutDictionary();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.bytes = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 export type ClusterDefinition = typeof ClusterDefinition;
 export const ClusterDefinition = {
   name: "Cluster",
@@ -4993,6 +5386,18 @@ export const ClusterDefinition = {
       requestType: FindScriptRequest as typeof FindScriptRequest,
       requestStream: false,
       responseType: FindScriptResponse as typeof FindScriptResponse,
+      responseStream: false,
+      options: {},
+    },
+    /**
+     * Executes one step of a backup on the queried node. Used by `dcache backup` and between nodes; the data is in the
+     * internal format of the store.
+     */
+    capture: {
+      name: "Capture",
+      requestType: CaptureRequest as typeof CaptureRequest,
+      requestStream: false,
+      responseType: CaptureResponse as typeof CaptureResponse,
       responseStream: false,
       options: {},
     },

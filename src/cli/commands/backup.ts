@@ -1,0 +1,106 @@
+import { Args, Flags } from '@oclif/core';
+import { presentBytes } from '../../base/amounts.js';
+import { DcacheError } from '../../base/errors.js';
+import { Remarks } from '../../redis/backup/remarks.js';
+import { RDB_FORMATS, writeRdb } from '../../redis/dump/write-rdb.js';
+import { openCapture } from '../backup/open-capture.js';
+import { BaseCommand, connectionFlags } from '../base-command.js';
+import { OutputFile } from '../output/output-file.js';
+import { startProgress } from '../output/progress.js';
+
+/** Reading the nodes and writing the file each take this part of the progress bar. */
+const HALF = 500;
+
+const MOMENTS = {
+  cluster: 'the whole cluster at one moment',
+  partition: 'each partition at its own moment, with every transaction complete',
+} as const;
+
+export default class Backup extends BaseCommand {
+  static override summary = 'Write a point-in-time backup of the cluster as an RDB file';
+  static override description =
+    'The file has all databases, data types, expiry times and functions. `dcache restore`, Redis 7 and Valkey load ' +
+    'it. Clients continue meanwhile; in ecc mode, writes pause for some milliseconds. It needs the admin role, and ' +
+    'temporary disk space of about the size of the data.';
+  static override examples = [
+    '<%= config.bin %> backup nightly.rdb',
+    '<%= config.bin %> backup - | gzip > nightly.rdb.gz',
+  ];
+  static override args = {
+    file: Args.string({
+      description: 'the file, which is replaced only if the backup succeeds, or - for stdout',
+      required: true,
+    }),
+  };
+  static override flags = {
+    ...connectionFlags,
+    'rdb-format': Flags.option({
+      description:
+        'the oldest server that must load the file; Redis and Valkey read field TTLs only in their own format',
+      env: 'DCACHE_RDB_FORMAT',
+      options: RDB_FORMATS,
+      default: 'redis7' as const,
+    })(),
+    'temp-dir': Flags.string({
+      description: "the directory for temporary data; by default that of the file, or the system's for stdout",
+      env: 'DCACHE_TEMP_DIR',
+      helpValue: 'DIR',
+    }),
+  };
+
+  async run(): Promise<object> {
+    const { args, flags } = await this.parse(Backup);
+    const format = flags['rdb-format'];
+    const file = new OutputFile(args.file === '-' ? '/dev/stdout' : args.file);
+    try {
+      if (file.isStdout && this.jsonEnabled())
+        throw new DcacheError('INVALID_ARGUMENT', 'the backup and --json cannot share stdout; specify a file');
+      if (file.isStdout && process.stdout.isTTY)
+        throw new DcacheError('INVALID_ARGUMENT', 'a backup is binary; redirect stdout, or specify a file');
+      const progress = await startProgress(2 * HALF, !this.jsonEnabled());
+      const remarks = new Remarks();
+      let bytes = 0;
+      let capture;
+      try {
+        capture = await openCapture(flags, {
+          tempDir: flags['temp-dir'] ?? file.temporaryFolder,
+          onProgress: (done, total) => progress.update((HALF * done) / total, `${presentBytes(done)} read`),
+        });
+        for await (const chunk of writeRdb(capture, format, remarks)) {
+          file.write(chunk);
+          bytes += chunk.length;
+          progress.update(
+            HALF + (HALF * remarks.keys) / Math.max(1, capture.keyCount),
+            `${presentBytes(bytes)} written`,
+          );
+        }
+      } finally {
+        progress.stop();
+        await capture?.close();
+      }
+      file.commit();
+
+      const { moment, atMs, libraries, groupsWithLoss } = capture;
+      const { keys } = remarks;
+      const written = `${keys} ${keys === 1 ? 'key' : 'keys'} (${presentBytes(bytes)}) written`;
+      const when = `${MOMENTS[moment]}, ${new Date(atMs).toISOString()}`;
+      if (file.isStdout) this.logToStderr(`${written}: ${when}`);
+      else this.log(`${written} to ${args.file}: ${when}`);
+      for (const warning of remarks.warnings(groupsWithLoss)) this.logToStderr(`warning: ${warning}`);
+      const warnings = Object.fromEntries(remarks.byKind);
+      return {
+        file: args.file,
+        format,
+        keys,
+        libraries: libraries.length,
+        bytes,
+        moment,
+        atMs,
+        warnings,
+        groupsWithLoss,
+      };
+    } finally {
+      file.close();
+    }
+  }
+}

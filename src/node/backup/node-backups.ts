@@ -1,0 +1,112 @@
+/** Makes the backups that Redis clients request from a node, and keeps `dump.rdb` in its data directory. */
+import { open, rename, rm, stat } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { DcacheError, reasonOf } from '../../base/errors.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import { hasCode, syncFolder } from '../../disk/folders.js';
+import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
+import { Remarks } from '../../redis/backup/remarks.js';
+import { writeRdb } from '../../redis/dump/write-rdb.js';
+import { takeCapture, type TakeCaptureDeps } from './take-capture.js';
+
+/** The file is flushed in steps, because one large flush would delay those of the log on the same disk. */
+const FLUSH_BYTES = 32 * 1024 * 1024;
+
+export interface NodeBackupsDeps extends Pick<TakeCaptureDeps, 'dialer' | 'report'> {
+  readonly dataFolder: string;
+  readonly logger: Logger;
+}
+
+export class NodeBackups implements Backups {
+  readonly folder: string;
+  status: SaveStatus = { savedAtMs: Date.now(), saves: 0, hasFailed: false };
+  private readonly deps: NodeBackupsDeps;
+  private isStopped = false;
+
+  constructor(deps: NodeBackupsDeps) {
+    this.deps = deps;
+    this.folder = resolve(deps.dataFolder);
+  }
+
+  /** Reads the time of a file that an earlier process has saved. */
+  async start(): Promise<void> {
+    try {
+      this.status = { ...this.status, savedAtMs: (await stat(join(this.folder, DUMP_FILE))).mtimeMs };
+    } catch (error) {
+      if (!hasCode(error, 'ENOENT')) this.deps.logger.warn(errorFields(error), `${DUMP_FILE} cannot be examined`);
+    }
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  async withRdb(
+    use: (rdb: () => AsyncIterable<Uint8Array>) => Promise<void>,
+    isWanted = (): boolean => true,
+  ): Promise<void> {
+    const { dialer, report, logger } = this.deps;
+    const check = (): void => {
+      if (this.isStopped || !isWanted())
+        throw new DcacheError('CANCELLED', 'the node is stopping, or the client has left');
+    };
+    const capture = await takeCapture({
+      dialer,
+      tempDir: this.folder,
+      report: () => report().finally(check),
+      onProgress: check,
+    });
+    try {
+      let remarks = new Remarks();
+      await use(async function* () {
+        remarks = new Remarks();
+        for await (const chunk of writeRdb(capture, 'redis7', remarks)) {
+          check();
+          yield chunk;
+        }
+      });
+      logger.info({ keys: remarks.keys, moment: capture.moment }, 'a backup is complete');
+      for (const warning of remarks.warnings(capture.groupsWithLoss)) logger.warn({}, warning);
+    } finally {
+      await capture.close();
+    }
+  }
+
+  async save(): Promise<string | undefined> {
+    const startedAtMs = Date.now();
+    this.status = { ...this.status, startedAtMs };
+    try {
+      await this.withRdb((rdb) => this.replaceFile(rdb()));
+      this.status = { savedAtMs: Date.now(), saves: this.status.saves + 1, hasFailed: false };
+      return undefined;
+    } catch (error) {
+      this.deps.logger.error(errorFields(error), `${DUMP_FILE} was not saved`);
+      this.status = { ...this.status, hasFailed: true };
+      return reasonOf(error);
+    } finally {
+      this.status = { ...this.status, startedAtMs: undefined, lastDurationMs: Date.now() - startedAtMs };
+    }
+  }
+
+  private async replaceFile(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const path = join(this.folder, DUMP_FILE);
+    const temporary = `${path}.tmp`;
+    const file = await open(temporary, 'w');
+    try {
+      let unflushedBytes = 0;
+      for await (const chunk of chunks) {
+        await file.writeFile(chunk);
+        unflushedBytes += chunk.length;
+        if (unflushedBytes < FLUSH_BYTES) continue;
+        await file.datasync();
+        unflushedBytes = 0;
+      }
+      await file.sync();
+      await rename(temporary, path);
+      await syncFolder(this.folder);
+    } finally {
+      await file.close();
+      await rm(temporary, { force: true });
+    }
+  }
+}

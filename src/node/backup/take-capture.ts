@@ -1,0 +1,80 @@
+/** Assembles the collector of a capture, for the command line and for a node that is asked for an RDB file. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DcacheError } from '../../base/errors.js';
+import { releaseOf } from '../../cluster/cluster-version.js';
+import { FEATURE_VERSIONS, featuresOf } from '../../compat/features.js';
+import { SpoolFile } from '../../disk/spool-file.js';
+import { openCaptureLink } from '../../grpc/capture-client.js';
+import { SpooledCapture } from '../../redis/backup/spooled-capture.js';
+import type { ClusterReport } from '../../reports/cluster-report.js';
+import type { Dialer } from '../../security/dialer.js';
+import { type CapturePlan, collectCapture } from '../../service/collect-capture.js';
+
+/** How long a backup waits for a failover. */
+const PRIMARIES_TIMEOUT_MS = 30_000;
+/** A new cluster reaches its version within this time. */
+const VERSION_TIMEOUT_MS = 3_000;
+const POLL_MS = 250;
+
+export interface TakeCaptureDeps {
+  readonly dialer: Dialer;
+  readonly tempDir: string;
+  /** Both functions may throw CANCELLED. */
+  readonly report: () => Promise<ClusterReport>;
+  readonly onProgress: (bytes: number, total: number) => void;
+}
+
+/** The caller must close the capture. Rejects with a DcacheError. */
+export async function takeCapture({ dialer, tempDir, report, onProgress }: TakeCaptureDeps): Promise<SpooledCapture> {
+  const spool = await SpoolFile.open(tempDir);
+  try {
+    const collected = await collectCapture({
+      spool,
+      plan: () => untilPlanned(report),
+      connect: (address) => openCaptureLink(address, dialer),
+      sleep,
+      random: Math.random,
+      onProgress,
+    });
+    return new SpooledCapture(collected, spool);
+  } catch (error) {
+    await spool.close();
+    throw error;
+  }
+}
+
+async function untilPlanned(fetchReport: () => Promise<ClusterReport>): Promise<CapturePlan> {
+  for (const startedAtMs = performance.now(); ; await sleep(POLL_MS)) {
+    const report = await fetchReport();
+    const plan = planCapture(report);
+    const waitedMs = performance.now() - startedAtMs;
+    if (plan !== undefined && featuresOf(report.clusterVersion).capture) return plan;
+    if (plan !== undefined && waitedMs > VERSION_TIMEOUT_MS) {
+      const needed = `backups need release ${releaseOf(FEATURE_VERSIONS.capture)} on all nodes`;
+      throw new DcacheError('INVALID_ARGUMENT', `${needed}; until then, use \`dcache kv dump\``);
+    }
+    if (waitedMs > PRIMARIES_TIMEOUT_MS)
+      throw new DcacheError('NOT_ENOUGH_NODES', 'a backup needs all keys to be available; see `dcache cluster status`');
+  }
+}
+
+/** Returns undefined while some keys are not served. */
+function planCapture({ clusterId, mode, nodes, map }: ClusterReport): CapturePlan | undefined {
+  if (nodes.some(({ ecc }) => ecc !== undefined && ecc.lostGroups.length > 0))
+    throw new DcacheError('DATA_LOSS', 'a backup would lack lost data; see `dcache cluster recover --explain`');
+  const groups = map?.groups ?? [];
+  const primaries =
+    mode === 'raft'
+      ? [nodes.find(({ role }) => role === 'leader')?.nodeId]
+      : groups.flatMap(({ positions }) =>
+          positions.filter(({ role }) => role === 'data').map(({ primary }) => primary),
+        );
+  const serving = nodes.filter(({ nodeId, up, notServing }) => up && notServing === '' && primaries.includes(nodeId));
+  if (serving.length === 0 || serving.length < new Set(primaries).size) return undefined;
+  return {
+    clusterId,
+    partitionCount: primaries.length,
+    addresses: serving.map(({ clientAddress }) => clientAddress),
+    groupsWithLoss: groups.filter(({ loss }) => loss !== 'none').map(({ id }) => id),
+  };
+}

@@ -1,0 +1,117 @@
+/** Reads the keys of a collected capture from its spool, one partition at a time (docs/internals/backup.md). */
+import { toLatin1 } from '../../base/bytes.js';
+import { ValuePacker } from '../../compression/value-packer.js';
+import type { Collected, Spool } from '../../service/collect-capture.js';
+import { isUnfinished } from '../../service/whole-collections.js';
+import { databaseOf, nameOf } from '../../store/databases.js';
+import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
+import { type SegmentLayout, STANDARD_LAYOUT } from '../../store/segments/layout.js';
+import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } from '../../store/segments/record.js';
+import { isKeyAt, LiveRecords, SpooledPartition, type SpooledSegment } from '../../store/snapshot/spooled-partition.js';
+import { RdbWriter } from '../dump/rdb-writer.js';
+import type { CapturedKey, RdbFormat, RdbKey, RdbSource } from '../dump/write-rdb.js';
+import { ENCODINGS, type ValueSource, writeValue } from '../dump/write-values.js';
+import { libraryCodesIn } from '../functions/library.js';
+import { Remarks } from './remarks.js';
+import { isComplete, largeString, SpooledCollection } from './spooled-values.js';
+
+export class SpooledCapture implements RdbSource {
+  readonly moment: Collected['moment'];
+  readonly atMs: number;
+  readonly keyCount: number;
+  readonly libraries: readonly string[];
+  readonly groupsWithLoss: readonly number[];
+  private readonly collected: Collected;
+  private readonly spool: Spool;
+  private readonly layout: SegmentLayout;
+  private readonly packer = new ValuePacker();
+
+  /** Takes ownership of the spool. */
+  constructor(collected: Collected, spool: Spool, layout = STANDARD_LAYOUT) {
+    this.collected = collected;
+    this.spool = spool;
+    this.layout = layout;
+    this.moment = collected.moment;
+    this.atMs = Math.max(...collected.partitions.map(({ timeMs, clockOffsetMs }) => timeMs - clockOffsetMs));
+    this.keyCount = collected.keyCount;
+    this.libraries = libraryCodesIn(collected.registry.entries);
+    this.groupsWithLoss = collected.plan.groupsWithLoss;
+    this.packer.take(collected.dictionaries, 0);
+  }
+
+  async *keys(remarks = new Remarks()): AsyncGenerator<CapturedKey> {
+    for await (const batch of this.batches(remarks)) for (const key of batch) if (key !== undefined) yield key;
+  }
+
+  async *batches(remarks: Remarks): AsyncGenerator<Iterable<RdbKey | undefined>> {
+    const { collected, spool, layout } = this;
+    const hash = new SipKeyHash(seedOfCluster(collected.plan.clusterId));
+    for (const cut of collected.partitions) {
+      const partition = new SpooledPartition(cut, { hash, layout, spool });
+      for (const [number, segment] of cut.segments)
+        if (segment.hasNumbered) partition.indexSegment(number, await this.read(segment));
+      for (const segment of cut.segments.values()) yield this.keysIn(partition, await this.read(segment), remarks);
+    }
+  }
+
+  close(): Promise<void> {
+    return this.spool.close();
+  }
+
+  private async read({ liveAt, recordsAt, end }: SpooledSegment): Promise<LiveRecords> {
+    const bytes = new Uint8Array(end - liveAt);
+    await this.spool.read(bytes, liveAt);
+    return new LiveRecords({ live: bytes, bytes: bytes.subarray(recordsAt - liveAt) });
+  }
+
+  private *keysIn(
+    partition: SpooledPartition,
+    records: LiveRecords,
+    remarks: Remarks,
+  ): Generator<RdbKey | undefined, void, undefined> {
+    const { cut } = partition;
+    const { record } = records;
+    while (records.next()) {
+      if (!isKeyAt(cut, record)) continue;
+      const key = record.key();
+      const expiresAtMs = record.expiresAtMs === 0 ? null : record.expiresAtMs - cut.clockOffsetMs;
+      const value = this.valueOf(partition, record);
+      const isCollection = value instanceof SpooledCollection;
+      if (isCollection && expiresAtMs !== null && isUnfinished(toLatin1(key))) remarks.add('unfinished', key);
+      else if (isHead(record.kind) && !(yield* isComplete(partition, record))) remarks.add('incomplete', key);
+      else if (!isCollection || !value.hasExpiringFields || value.fields().next().done !== true)
+        yield new SpooledKey(key, expiresAtMs, value);
+    }
+  }
+
+  private valueOf(partition: SpooledPartition, record: RecordView): ValueSource {
+    if (record.kind === RECORD_VALUE) return record.value();
+    if (record.kind === RECORD_PACKED) return this.packer.unpack(record.bytes, record.keyEnd, record.valueEnd);
+    return record.kind === RECORD_HEAD ? largeString(partition, record) : new SpooledCollection(partition, record);
+  }
+}
+
+class SpooledKey implements RdbKey {
+  readonly database: number;
+  readonly name: Uint8Array;
+  readonly expiresAtMs: number | null;
+  readonly value: ValueSource;
+
+  constructor(key: Uint8Array, expiresAtMs: number | null, value: ValueSource) {
+    this.database = databaseOf(key);
+    this.name = nameOf(key);
+    this.expiresAtMs = expiresAtMs;
+    this.value = value;
+  }
+
+  *encode(format: RdbFormat): Generator<Uint8Array> {
+    const out = new RdbWriter(64);
+    for (const _ of writeValue(out, this.value, ENCODINGS[format])) if (out.length > 0) yield out.finishView();
+    if (out.length > 0) yield out.finishView();
+  }
+
+  *expiringFields(): Generator<readonly [name: Uint8Array, atMs: number]> {
+    if (!(this.value instanceof SpooledCollection) || !this.value.hasExpiringFields) return;
+    for (const { name, expiresAtMs } of this.value.fields()) if (expiresAtMs !== undefined) yield [name, expiresAtMs];
+  }
+}

@@ -1,0 +1,112 @@
+/** Encodes a stream in the format that dump-streams.ts describes. */
+import { assert } from '../../base/assert.js';
+import type { Paced } from '../../base/paced.js';
+import type { CollectionFields } from '../../store/keyspace.js';
+import type { Consumer } from '../../types/stream-consumers.js';
+import type { Group } from '../../types/stream-group.js';
+import { idBytes, MAX_HALF, msOf } from '../../types/stream-id.js';
+import { type Entry, entryBytes, Stream } from '../../types/stream.js';
+import { STREAM_TYPES } from './dump-streams.js';
+import { encodeListpack } from './packed-lists.js';
+import type { RdbWriter } from './rdb-writer.js';
+
+const ENTRIES_A_NODE = 100;
+/** A node ends with the entry that reaches this size. */
+const NODE_BYTES = 1024 * 1024;
+
+/** Without active times, it uses the oldest encoding that loses nothing else. */
+export function* writeStream(
+  out: RdbWriter,
+  fields: CollectionFields,
+  hasActiveTimes: boolean,
+  name?: Uint8Array,
+): Paced<void> {
+  const stream = new Stream(fields);
+  const { first, withCounts, withActivity } = STREAM_TYPES;
+  const type = hasActiveTimes ? withActivity : needsCounters(stream) ? withCounts : first;
+  let nodes = 0;
+  yield* eachNode(out, fields, () => nodes++);
+  out.begin(type, name).count(nodes);
+  yield* eachNode(out, fields, (entries) => writeNode(out, entries));
+  writeId(out.count(stream.length), stream.lastId);
+  if (type !== first) {
+    writeId(out, stream.firstId());
+    writeId(out, stream.deletedId);
+    out.count(stream.added);
+  }
+  out.count(stream.groupNames.length);
+  for (const [groupName, group] of groupsOf(stream)) yield* writeGroup(out.string(groupName), group, type);
+}
+
+/** Returns whether some consumer's active time differs from the one that a reader assumes if there is none. */
+export function* needsActiveTimes(fields: CollectionFields): Paced<boolean> {
+  for (const [, { consumers }] of groupsOf(new Stream(fields)))
+    if ((yield* consumers.all()).some(({ activeMs, seenMs }) => activeMs !== seenMs)) return true;
+  return false;
+}
+
+/** Returns whether the stream has counters that a reader could not derive from the Redis 5 encoding, which has none. */
+function needsCounters(stream: Stream): boolean {
+  if (stream.added !== stream.length || stream.deletedId !== 0n) return true;
+  for (const [, group] of groupsOf(stream)) if (group.entriesRead !== stream.entriesUpTo(group.lastId)) return true;
+  return false;
+}
+
+function* groupsOf(stream: Stream): Generator<readonly [name: Uint8Array, group: Group]> {
+  for (const name of stream.groupNames) {
+    const group = stream.group(name);
+    assert(group !== undefined, 'a listed group exists');
+    yield [name, group];
+  }
+}
+
+function* eachNode(
+  out: RdbWriter,
+  fields: CollectionFields,
+  visit: (entries: readonly Entry[]) => unknown,
+): Paced<void> {
+  for (let stream = new Stream(fields), from = 0; from < stream.length;) {
+    // A stream caches the pages that it has read.
+    if (!stream.isReusable) stream = new Stream(fields);
+    const entries = yield* stream.entriesAt(from, ENTRIES_A_NODE, NODE_BYTES);
+    visit(entries);
+    from += entries.length;
+    const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
+    if (out.isPauseDue(bytes, 2 * entries.length)) yield;
+  }
+}
+
+function writeNode(out: RdbWriter, entries: readonly Entry[]): void {
+  const base = entries[0]?.id ?? 0n;
+  const fields = entries[0]?.content.filter((_, i) => i % 2 === 0) ?? [];
+  const items = entries.flatMap(({ id, content }) => {
+    const difference = [msOf(id) - msOf(base), id - base].map((half) => BigInt.asIntN(64, half));
+    return [0n, ...difference, BigInt(content.length / 2), ...content, BigInt(content.length + 4)];
+  });
+  out.string(idBytes(base));
+  out.string(encodeListpack([BigInt(entries.length), 0n, BigInt(fields.length), ...fields, 0n, ...items]));
+}
+
+function* writeGroup(out: RdbWriter, group: Group, type: number): Paced<void> {
+  const pending = yield* group.findPending();
+  const consumers = yield* group.consumers.all();
+  const ownIds = new Map(consumers.map((consumer): [Consumer, bigint[]] => [consumer, []]));
+  writeId(out, group.lastId);
+  if (type !== STREAM_TYPES.first) out.count(group.entriesRead ?? MAX_HALF);
+  out.count(pending.length);
+  for (const { id, consumer, deliveredMs, deliveries } of pending) {
+    ownIds.get(consumer)?.push(id);
+    if (out.raw(idBytes(id)).time(deliveredMs).count(deliveries).isPauseDue(0)) yield;
+  }
+  out.count(consumers.length);
+  for (const [{ name, seenMs, activeMs }, ids] of ownIds) {
+    out.string(name).time(seenMs);
+    if (type === STREAM_TYPES.withActivity) out.time(activeMs === 0 ? -1 : activeMs);
+    out.count(ids.length);
+    for (const id of ids) if (out.raw(idBytes(id)).isPauseDue(0)) yield;
+  }
+}
+
+function writeId(out: RdbWriter, id: bigint): void {
+  out.count(msOf(id)).count(id & MAX_HALF);
+}

@@ -1,0 +1,202 @@
+/**
+ * The collector of a capture (docs/internals/backup.md, I47). It leads all primaries through the steps of
+ * actors/data/capture.ts, and copies their segments into a spool. After any failure it discards all cuts and starts again.
+ */
+import {
+  type CaptureReply,
+  type CaptureRequest,
+  type CaptureStep,
+  interrupted,
+  type NodeCut,
+} from '../actors/data/capture.js';
+import { assert } from '../base/assert.js';
+import { ByteReader } from '../base/byte-reader.js';
+import { ByteWriter } from '../base/byte-writer.js';
+import { asDcacheError, DcacheError, type ErrorCode } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import { readRegistry, type Registry } from '../cluster/membership/registry.js';
+import type { NumberedDictionary } from '../compression/value-packer.js';
+import { decodeSegments } from '../store/snapshot/cut-segments.js';
+import { type SpooledCut, type SpooledSegment, surveySegment } from '../store/snapshot/spooled-partition.js';
+
+/** Temporary storage for segments. */
+export interface Spool {
+  /** Discards the contents, and checks that there is space for `bytes`. */
+  reset(bytes: number): Promise<void>;
+  /** Resolves with the position of the bytes. Calls may overlap. */
+  append(bytes: Uint8Array): Promise<number>;
+  read(target: Uint8Array, at: number): Promise<void>;
+  readSync(target: Uint8Array, at: number): void;
+  close(): Promise<void>;
+}
+
+export interface CaptureLink {
+  send(request: CaptureRequest): Promise<CaptureReply>;
+  close(): void;
+}
+
+export interface CapturePlan {
+  readonly clusterId: string;
+  readonly partitionCount: number;
+  /** The addresses of the primaries. */
+  readonly addresses: readonly string[];
+  /** The groups with a data loss that no operator has acknowledged. */
+  readonly groupsWithLoss: readonly number[];
+}
+
+export interface CollectorDeps {
+  readonly spool: Spool;
+  /** Resolves when every partition has a primary. A rejection is final. */
+  plan(): Promise<CapturePlan>;
+  connect(address: string): CaptureLink;
+  sleep(ms: number): Promise<void>;
+  /** Returns a number from 0 up to but excluding 1. */
+  random(): number;
+  /** It may throw CANCELLED. */
+  onProgress(bytes: number, total: number): void;
+}
+
+export interface Collected {
+  readonly plan: CapturePlan;
+  readonly moment: 'cluster' | 'partition';
+  readonly keyCount: number;
+  readonly partitions: readonly SpooledCut[];
+  readonly dictionaries: readonly NumberedDictionary[];
+  readonly registry: Registry;
+}
+
+/** The allowed pause doubles with each attempt. With the longest one, a moment for each partition is accepted. */
+const FIRST_PAUSE_MS = LIMITS.maxCapturePauseMs / 4;
+const MOST_ATTEMPTS = 6;
+const BACKOFF_MS = 250;
+/** A collector waits about ten minutes for others. */
+const MOST_WAITS = 1_200;
+const FINAL: readonly ErrorCode[] = [
+  'NOT_AUTHENTICATED',
+  'NOT_ALLOWED',
+  'INVALID_ARGUMENT',
+  'DISK_FULL',
+  'DATA_LOSS',
+  'CANCELLED',
+  'INTERNAL',
+];
+
+export async function collectCapture(deps: CollectorDeps): Promise<Collected> {
+  for (let [failures, waits] = [0, 0]; ;) {
+    const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** failures, LIMITS.maxCapturePauseMs);
+    const attempt = new Attempt(deps, await deps.plan(), pauseMs);
+    try {
+      return await attempt.run();
+    } catch (error) {
+      const { code, message, outcome } = asDcacheError(error);
+      if (FINAL.includes(code)) throw error;
+      const isBusy = code === 'OVERLOADED' && !attempt.isOpen;
+      if (isBusy ? ++waits === MOST_WAITS : ++failures === MOST_ATTEMPTS) {
+        const told = `the backup failed after ${failures + waits} attempts: ${message}`;
+        throw new DcacheError(outcome === 'unknown' ? 'UNREACHABLE' : code, told, { cause: error });
+      }
+    } finally {
+      await attempt.release();
+    }
+    await deps.sleep(BACKOFF_MS * (1 + failures + 2 * deps.random()));
+  }
+}
+
+type GrowingCut = SpooledCut & { readonly segments: Map<number, SpooledSegment> };
+
+class Attempt {
+  /** Whether all nodes have accepted the capture. */
+  isOpen = false;
+  private readonly deps: CollectorDeps;
+  private readonly plan: CapturePlan;
+  private readonly id: string;
+  private readonly pauseMs: number;
+  private readonly links: readonly CaptureLink[];
+  private pulls: readonly Promise<void>[] = [];
+  private isReleased = false;
+  private keyCount = 0;
+  private doneBytes = 0;
+
+  constructor(deps: CollectorDeps, plan: CapturePlan, pauseMs: number) {
+    this.deps = deps;
+    this.plan = plan;
+    this.pauseMs = pauseMs;
+    this.id = deps.random().toString(36);
+    this.links = plan.addresses.toSorted().map((address) => deps.connect(address));
+  }
+
+  async run(): Promise<Collected> {
+    const { plan, links } = this;
+    // All collectors ask in the same order, so one of them gets all nodes.
+    for (const link of links) await this.send(link, 'open');
+    this.isOpen = true;
+    const cuts = await this.cut();
+    const moment = cuts.every(({ wasStill }) => wasStill) ? 'cluster' : 'partition';
+    if (moment === 'partition' && this.pauseMs < LIMITS.maxCapturePauseMs)
+      throw interrupted('a partition changed before all others were cut');
+    const partitions = cuts
+      .flatMap((cut) => cut.partitions.map((each): GrowingCut => ({ ...each, segments: new Map() })))
+      .sort((a, b) => a.partition - b.partition);
+    if (partitions.length !== plan.partitionCount || partitions.some(({ partition }, i) => partition !== i))
+      throw interrupted('a partition has moved to another node');
+
+    const totalBytes = partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    await this.deps.spool.reset(totalBytes);
+    this.pulls = links.map((link) => this.pull(link, partitions, totalBytes));
+    await Promise.all(this.pulls);
+    assert(this.doneBytes === totalBytes, 'every segment of a cut has arrived');
+    const registry = cuts
+      .map((cut) => readRegistry(new ByteReader(cut.registry)))
+      .reduce((a, b) => (a.revision > b.revision ? a : b));
+    const dictionaries = cuts.flatMap((cut) => cut.dictionaries);
+    return { plan, moment, keyCount: this.keyCount, partitions, dictionaries, registry };
+  }
+
+  /** A node that misses the message releases the capture by its timer. */
+  async release(): Promise<void> {
+    this.isReleased = true;
+    await Promise.allSettled([...this.pulls, ...this.links.map((link) => this.send(link, 'release'))]);
+    for (const link of this.links) link.close();
+  }
+
+  private async cut(): Promise<readonly NodeCut[]> {
+    await this.sendAll('gate');
+    await this.sendAll('settle');
+    await this.sendAll('cut');
+    return (await this.sendAll('resume')).flatMap(({ cut }) => cut ?? []);
+  }
+
+  private async pull(link: CaptureLink, partitions: readonly GrowingCut[], totalBytes: number): Promise<void> {
+    const aligned = new ByteWriter();
+    while (!this.isReleased) {
+      aligned.clear();
+      const batch = aligned.raw((await this.send(link, 'read')).segments).written();
+      if (batch.length === 0) return;
+      const at = await this.deps.spool.append(batch);
+      for (const segment of decodeSegments(batch)) {
+        const { partition, number, live, bytes } = segment;
+        const cut = partitions[partition];
+        assert(cut !== undefined && !cut.segments.has(number), 'a segment belongs to a cut, and arrives once');
+        const { keys, hasNumbered } = surveySegment(cut, segment);
+        const recordsAt = at + bytes.byteOffset;
+        cut.segments.set(number, {
+          liveAt: at + live.byteOffset,
+          recordsAt,
+          end: recordsAt + bytes.length,
+          hasNumbered,
+        });
+        this.keyCount += keys;
+        this.doneBytes += bytes.length;
+      }
+      this.deps.onProgress(this.doneBytes, totalBytes);
+    }
+  }
+
+  private sendAll(step: CaptureStep): Promise<CaptureReply[]> {
+    return Promise.all(this.links.map((link) => this.send(link, step)));
+  }
+
+  private send(link: CaptureLink, step: CaptureStep): Promise<CaptureReply> {
+    return link.send({ id: this.id, step, pauseMs: this.pauseMs });
+  }
+}
