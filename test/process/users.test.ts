@@ -3,6 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
+import { commandHere } from '../support/command-here.js';
+import { RedisSocket } from '../support/redis-socket.js';
 import { scene, type Scene } from './harness.js';
 
 const PASSWORD = 'only-the-shop-knows-it';
@@ -16,6 +18,22 @@ function filesUnder(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((file) => file.isFile())
     .map((file) => join(file.parentPath, file.name));
+}
+
+/** @param login The flags of the user `shop`. */
+async function expectBackupsToNeedAnAdmin(scene: Scene, login: readonly string[]): Promise<void> {
+  const backup = ['backup', join(scene.folder, 'all.rdb'), '--json', '--endpoints', scene.endpoints.join(',')];
+  const socket = await RedisSocket.open(scene.planOf('n1').redis);
+  expect(await socket.ask('SAVE')).toBe('+OK\r\n');
+  await socket.ask('AUTH', 'shop', PASSWORD);
+  for (const name of ['SAVE', 'BGSAVE', 'LASTSAVE', 'SYNC']) expect(await socket.ask(name)).toMatch(/^-NOPERM/);
+  expect((await commandHere([...backup, ...login])).stdout).toContain('NOT_ALLOWED');
+  await scene.cli(['user', 'set', 'shop', '--role', 'admin']);
+  await scene.until('the key prefixes are the obstacle', async () => {
+    const refusals = [await socket.ask('SYNC'), (await commandHere([...backup, ...login])).stdout];
+    return refusals.every((text) => text.includes('restricted to key prefixes'));
+  });
+  socket.close();
 }
 
 scene('users are the same at every node, outlive a restart of all, and their passwords are nowhere', async (scene) => {
@@ -66,6 +84,7 @@ scene('users are the same at every node, outlive a restart of all, and their pas
   });
   expect(await scene.cli(['kv', 'clear', '--yes'])).toMatchObject({ exitCode: 0, stdout: '1 key deleted\n' });
   expect(await usersAt(scene, 'n2')).toEqual(users);
+  await expectBackupsToNeedAnAdmin(scene, ['--user', 'shop', '--password-file', file]);
   expect(await scene.cli(['user', 'remove', 'shop'])).toMatchObject({ exitCode: 0 });
   expect(await scene.cli(['user', 'remove', 'shop'])).toMatchObject({ exitCode: 1 });
 });

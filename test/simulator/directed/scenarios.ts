@@ -1,4 +1,5 @@
 /** Lists the directed scenarios by name. */
+import { BACKUP_SCENARIOS } from './backup-scenarios.js';
 import { COMMIT_SCENARIOS } from './commit-scenarios.js';
 import type { Scenario } from './director.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
@@ -13,5 +14,6 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...LEASE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLICATION_SCENARIOS,
+    ...BACKUP_SCENARIOS,
   }),
 );

@@ -4,6 +4,7 @@
  */
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
+import type { CaptureReply, CaptureRequest } from '../../../src/actors/data/capture.js';
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { Holdable } from '../../../src/actors/ecc/partition/near-holds.js';
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
@@ -26,6 +27,7 @@ import type { MemoryDisk } from '../../support/memory-disk.js';
 import { PoisoningBufferPool } from '../../support/poisoning-buffer-pool.js';
 import { scriptsOf } from '../as-script.js';
 import { SIM_PIECES } from '../piece-sizes.js';
+import { runOn } from '../queues/queue-node.js';
 import { RequestSender } from '../requests.js';
 import type { EccParameters } from '../scenario/ecc-parameters.js';
 import { simCompression } from '../sim-compression.js';
@@ -254,6 +256,15 @@ export class EccSimPlane implements SimPlane {
   /** Checks everything that the node holds, as `dcache cluster scrub` has it done. */
   scrub(): void {
     this.life.thread.after(0, () => void this.side.scrub());
+  }
+
+  /** Resolves with undefined if the process ends first. */
+  capture(request: CaptureRequest): Promise<CaptureReply | undefined> {
+    return runOn(this.life.thread, () => this.side.captures.step(request));
+  }
+
+  get clusterId(): string {
+    return this.side.currentView?.clusterId ?? '';
   }
 
   leave(): Promise<void> {

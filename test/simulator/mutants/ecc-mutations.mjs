@@ -4,6 +4,7 @@
  * (test/replication/group-world.ts), and those with `world: 'leases'` in the simulation of only leases and maps
  * (test/cluster/lease-simulation.ts).
  */
+import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
@@ -553,5 +554,6 @@ export const ECC_MUTATIONS = [
   },
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
+  ...BACKUP_MUTATIONS,
   ...JOURNAL_MUTATIONS,
 ];

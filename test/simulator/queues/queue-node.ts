@@ -19,7 +19,7 @@ const TIMEOUT_MS = 2_000;
 /** Most elements are so large that two of them make a paged list. The others fit its push buffer. */
 const padded = (element: string): Uint8Array => fromLatin1(/[05]$/.test(element) ? element : element.padEnd(600));
 
-function runOn<Result>(thread: SimThread, work: () => Promise<Result>): Promise<Result | undefined> {
+export function runOn<Result>(thread: SimThread, work: () => Promise<Result>): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     if (!thread.alive) return resolve(undefined);
     const forget = thread.whenEnded(() => resolve(undefined));

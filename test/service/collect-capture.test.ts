@@ -1,0 +1,123 @@
+import { expect, test } from 'vitest';
+import { Captures, type CaptureStep } from '../../src/actors/data/capture.js';
+import { eventLoopScheduler } from '../../src/actors/runtime/scheduler.js';
+import { fromLatin1 } from '../../src/base/bytes.js';
+import { ValuePacker } from '../../src/compression/value-packer.js';
+import { SpooledCapture } from '../../src/redis/backup/spooled-capture.js';
+import { collectCapture } from '../../src/service/collect-capture.js';
+import { seedOfCluster, SipKeyHash } from '../../src/store/index/key-hash.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { memorySpool, stringsIn } from '../support/memory-spool.js';
+
+const NOW_MS = 5_000;
+
+class OneNode {
+  readonly packer = new ValuePacker();
+  readonly store = new SegmentStore({ hash: new SipKeyHash(seedOfCluster('c')), packer: this.packer });
+  readonly captures = new Captures({
+    scheduler: eventLoopScheduler,
+    packer: this.packer,
+    registry: () => undefined,
+    partitions: () => Promise.resolve([{ number: 0, settled: () => ({ store: this.store, timeMs: NOW_MS }) }]),
+  });
+  version = 1;
+
+  set(key: string, value: string, expiresAtMs = 0): void {
+    this.store.set(fromLatin1(key), Buffer.from(value), this.version++, 0, expiresAtMs);
+  }
+
+  async capture(before?: (step: CaptureStep) => unknown): Promise<SpooledCapture> {
+    const spool = memorySpool();
+    const collected = await collectCapture({
+      spool,
+      plan: () => Promise.resolve({ clusterId: 'c', partitionCount: 1, addresses: ['n1'], groupsWithLoss: [] }),
+      connect: () => ({
+        send: (request) => {
+          before?.(request.step);
+          return this.captures.step(request);
+        },
+        close: () => undefined,
+      }),
+      sleep: () => new Promise((resolve) => setImmediate(resolve)),
+      random: Math.random,
+      onProgress: () => undefined,
+    });
+    return new SpooledCapture(collected, spool);
+  }
+}
+
+test('flushed and expired keys are omitted, and expiry times are in wall-clock time', async () => {
+  const node = new OneNode();
+  node.set('flushed', 'x');
+  node.store.flush(node.version);
+  node.set('expired', 'x', NOW_MS);
+  node.set('kept', 'x', 9_000);
+  node.store.clockOffsetMs = 2_000;
+  const capture = await node.capture();
+  expect(await stringsIn(capture)).toEqual({ kept: 'x' });
+  for await (const { expiresAtMs } of capture.keys()) expect(expiresAtMs).toBe(7_000);
+});
+
+test('a cut during a large overwrite has the old value', async () => {
+  const node = new OneNode();
+  node.set('k', 'a'.repeat(600_000));
+  node.store.addToRun(node.store.beginRun(fromLatin1('k'), 600_000, 0), new Uint8Array(400_000));
+  expect(await stringsIn(await node.capture())).toEqual({ k: 'a'.repeat(600_000) });
+});
+
+test('a compressed value outlives its dictionary', async () => {
+  const node = new OneNode();
+  const text = 'The quick brown fox jumps over the lazy dog. '.repeat(3);
+  node.packer.take([{ number: 7, bytes: fromLatin1(text) }], 7);
+  node.store.set(
+    fromLatin1('k'),
+    node.packer.pack(fromLatin1(text), 1_000) ?? expect.unreachable(),
+    1,
+    0,
+    0,
+    undefined,
+    true,
+  );
+  const capture = await node.capture((step) => step === 'resume' && node.packer.keepOnly(new Set()));
+  expect(await stringsIn(capture)).toEqual({ k: text });
+});
+
+test('a capture holds no memory of the store, and fails when its copies exceed their budget', async () => {
+  const node = new OneNode();
+  const value = 'x'.repeat(1_000_000);
+  const overwrite = (): void => {
+    for (let i = 0; i < 20; i++) node.set(`k${i}`, value);
+    expect(node.store.pool.lingeringBytes).toBe(0);
+  };
+  overwrite();
+  await expect(node.capture((step) => step === 'read' && overwrite())).rejects.toThrow('faster than the backup reads');
+});
+
+test('a flipped bit fails the capture', async () => {
+  const node = new OneNode();
+  for (let i = 0; i < 10; i++) node.set(`k${i}`, 'x'.repeat(1_000));
+  node.store.partition.table.get(1).bytes[100] = 0x79;
+  await expect(node.capture()).rejects.toMatchObject({ code: 'CHECKSUM_MISMATCH' });
+});
+
+test('concurrent collectors take turns', async () => {
+  const node = new OneNode();
+  node.set('k', 'v');
+  const all = await Promise.all([1, 2, 3].map(async () => stringsIn(await node.capture())));
+  expect(all).toEqual([{ k: 'v' }, { k: 'v' }, { k: 'v' }]);
+});
+
+test('late steps of an earlier attempt do not affect the next one', async () => {
+  const { captures } = new OneNode();
+  const send = (id: string, step: CaptureStep): Promise<unknown> => captures.step({ id, step, pauseMs: 800 });
+  await send('old', 'open');
+  await send('old', 'release');
+  await expect(send('old', 'gate')).rejects.toThrow('released');
+  await send('new', 'open');
+  await send('new', 'gate');
+  await expect(send('old', 'resume')).rejects.toThrow('another capture');
+  await send('old', 'release');
+  expect(captures.gate.isClosed).toBe(true);
+  await expect(send('new', 'read')).rejects.toThrow('out of order');
+  expect(captures.gate.isClosed).toBe(false);
+});

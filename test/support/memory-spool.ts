@@ -1,0 +1,28 @@
+/** Keeps the spool of a backup in memory, and reads the strings of a capture. */
+import { ByteWriter } from '../../src/base/byte-writer.js';
+import { toLatin1 } from '../../src/base/bytes.js';
+import { DumpReader } from '../../src/redis/dump/dump-strings.js';
+import type { Capture } from '../../src/redis/dump/write-rdb.js';
+import type { Spool } from '../../src/service/collect-capture.js';
+
+export function memorySpool(): Spool {
+  const all = new ByteWriter();
+  const readSync: Spool['readSync'] = (target, at) => target.set(all.written().subarray(at, at + target.length));
+  return {
+    reset: () => Promise.resolve(all.clear()),
+    append: (bytes) => Promise.resolve(all.raw(bytes).length - bytes.length),
+    read: (target, at) => Promise.resolve(readSync(target, at)),
+    readSync,
+    close: () => Promise.resolve(),
+  };
+}
+
+/** Returns the values of a capture that has only strings, by name. */
+export async function stringsIn(capture: Capture): Promise<Record<string, string>> {
+  const strings: Record<string, string> = {};
+  for await (const key of capture.keys()) {
+    const encoded = Buffer.concat([...key.encode('redis7')]);
+    strings[toLatin1(key.name)] = toLatin1(new DumpReader(encoded.subarray(1), Infinity).string());
+  }
+  return strings;
+}
