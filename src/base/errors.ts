@@ -190,6 +190,7 @@ export const ERRORS = {
     'A codec thread crashed while running the task.',
   ),
   STORE_FULL: row('RESOURCE_EXHAUSTED', EXIT_UNAVAILABLE, 'not-done', false, 'The memory limit is reached.'),
+  DATA_OMITTED: row('DATA_LOSS', EXIT_DATA, 'not-done', false, 'An import or export left out or changed some data.'),
 } as const satisfies Record<string, ErrorRow>;
 
 export type ErrorCode = keyof typeof ERRORS;

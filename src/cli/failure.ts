@@ -5,6 +5,7 @@ import { Errors } from '@oclif/core';
 import { stripVTControlCharacters } from 'node:util';
 import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
 import { reaching } from './hints/connection-hints.js';
+import { DataOmitted } from './redis-source/left-out.js';
 import { standardWriter } from '../system/line-writer.js';
 
 const UNREAD_LOG_MS = 3_000;
@@ -52,8 +53,9 @@ export function exitCodeOf(failure: DcacheError): number {
   return failure.code === 'INVALID_ARGUMENT' ? EXIT_USAGE : failure.exitCode;
 }
 
-function failureAsJson({ code, outcome, retryable }: DcacheError, message: string): object {
-  return { error: { code, message, outcome, retryable } };
+function failureAsJson(failure: DcacheError, message: string): object {
+  const { code, outcome, retryable } = failure;
+  return { ...(failure instanceof DataOmitted && failure.result), error: { code, message, outcome, retryable } };
 }
 
 /** Returns whether the error is one that oclif throws for invalid flags or arguments. */

@@ -1,7 +1,29 @@
-/**
- * Counts the source keys that dcache cannot store, and names the first few that the operator can do something about.
- */
+/** Counts what an import or export leaves out or changes, names the first few cases, and decides the exit code. */
 import { presentKey, presentLine } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+
+export const OMISSIONS = [
+  'type',
+  'limit',
+  'database',
+  'field-expiry',
+  'metadata',
+  'function',
+  'command',
+  'truncation',
+] as const;
+export type Omission = (typeof OMISSIONS)[number];
+
+/** The failure of a command that ran to its end, with omissions that the user has not allowed. */
+export class DataOmitted extends DcacheError {
+  /** What --json prints beside the error. */
+  readonly result: object;
+
+  constructor(kinds: readonly Omission[], result: object) {
+    super('DATA_OMITTED', `some data was left out or changed; to accept that, pass --allow ${kinds.join(',')}`);
+    this.result = result;
+  }
+}
 
 /** The maximum number of keys named, since a full list could be long. */
 const MAX_NAMED = 20;
@@ -21,24 +43,78 @@ interface RefusedKey {
   readonly reason: string;
 }
 
+interface Tally {
+  count: number;
+  readonly named: RefusedKey[];
+}
+
 export class LeftOut {
   private readonly reason: string;
   private readonly byType = new Map<string, number>();
   private readonly named: RefusedKey[] = [];
   private refused = 0;
+  private readonly tallies = new Map<Omission, Tally>();
+  /** The kinds that have occurred, and whether a lenient check tolerates all their cases. */
+  private readonly kinds = new Map<Omission, boolean>();
 
   /** @param reason The reason given for skipping other types. */
   constructor(reason = 'dcache does not support them') {
     this.reason = reason;
   }
 
+  /** @param name The key, command, library or file. It is copied. */
+  add(kind: Omission, name: Buffer, reason: string): void {
+    this.mark(kind, false);
+    const tally = this.tallyOf(kind);
+    tally.count++;
+    if (tally.named.length < MAX_NAMED) tally.named.push({ key: Buffer.from(name), reason });
+  }
+
+  /** Works like `add`, for an omission that a lenient check tolerates. */
+  addTolerated(kind: Omission, name: Buffer, reason: string): void {
+    const isTolerated = this.kinds.get(kind) ?? true;
+    this.add(kind, name, reason);
+    this.kinds.set(kind, isTolerated);
+  }
+
+  /** Records an omission that the caller reports itself. */
+  mark(kind: Omission, isTolerated: boolean): void {
+    this.kinds.set(kind, isTolerated && (this.kinds.get(kind) ?? true));
+  }
+
+  addAll(other: LeftOut): void {
+    for (const [kind, isTolerated] of other.kinds) this.mark(kind, isTolerated);
+    for (const [type, count] of other.byType) this.byType.set(type, (this.byType.get(type) ?? 0) + count);
+    this.refused += other.refused;
+    this.named.push(...other.named.slice(0, MAX_NAMED - this.named.length));
+    for (const [kind, { count, named }] of other.tallies) {
+      const tally = this.tallyOf(kind);
+      tally.count += count;
+      tally.named.push(...named.slice(0, MAX_NAMED - tally.named.length));
+    }
+  }
+
+  /**
+   * Throws DATA_OMITTED if a kind has occurred that is not allowed. The caller prints `lines` first.
+   * @param isLenient Tolerates the omissions with which `kv load` of release 0.3.0 was documented to succeed.
+   * @param result The command's result, for --json.
+   */
+  check(allowed: readonly Omission[], isLenient = false, result: object = {}): void {
+    const refused = [...this.kinds]
+      .filter(([kind, isTolerated]) => !allowed.includes(kind) && !(isLenient && isTolerated))
+      .map(([kind]) => kind);
+    if (refused.length > 0) throw new DataOmitted(refused, { ...result, ...this.toJSON() });
+  }
+
   /** @param type The type name that TYPE returns. */
   addType(type: string): void {
+    this.mark('type', true);
     this.byType.set(type, (this.byType.get(type) ?? 0) + 1);
   }
 
   /** Records a key that exceeds a limit. */
   addRefused(key: Buffer, reason: string): void {
+    this.mark('limit', true);
     this.refused++;
     if (this.named.length < MAX_NAMED) this.named.push({ key, reason });
   }
@@ -48,17 +124,28 @@ export class LeftOut {
     const lines: string[] = [];
     if (this.byType.size > 0) lines.push(`${this.types()} skipped: ${this.reason}`);
     if (this.refused > 0) {
-      const names = this.named.map(({ key, reason }) => `  ${shorten(presentLine(key))}: ${reason}`);
-      const rest = this.refused - this.named.length;
-      lines.push(`${counted(this.refused, 'key', 'keys')} skipped, over a limit of dcache:`, ...names);
-      if (rest > 0) lines.push(`  and ${rest} more`);
+      lines.push(`${counted(this.refused, 'key', 'keys')} skipped, over a limit of dcache:`);
+      lines.push(...namesOf({ count: this.refused, named: this.named }));
     }
+    for (const [kind, tally] of this.tallies)
+      lines.push(`${tally.count} left out or changed (${kind}):`, ...namesOf(tally));
     return lines;
   }
 
   toJSON(): object {
-    const refusedKeys = this.named.map(({ key, reason }) => ({ ...presentKey(key), reason }));
-    return { leftOut: Object.fromEntries(this.byType), refused: this.refused, refusedKeys };
+    const omissions = [...this.tallies].map(([kind, { count, named }]) => ({ kind, count, named: named.map(present) }));
+    return {
+      leftOut: Object.fromEntries(this.byType),
+      refused: this.refused,
+      refusedKeys: this.named.map(present),
+      ...(omissions.length > 0 && { omissions }),
+    };
+  }
+
+  private tallyOf(kind: Omission): Tally {
+    const tally = this.tallies.get(kind) ?? { count: 0, named: [] };
+    this.tallies.set(kind, tally);
+    return tally;
   }
 
   private types(): string {
@@ -73,7 +160,14 @@ export class LeftOut {
   }
 }
 
-function counted(count: number, singular: string, plural: string): string {
+const present = ({ key, reason }: RefusedKey): object => ({ ...presentKey(key), reason });
+
+function namesOf({ count, named }: Tally): readonly string[] {
+  const names = named.map(({ key, reason }) => `  ${shorten(presentLine(key))}: ${reason}`);
+  return count > named.length ? [...names, `  and ${count - named.length} more`] : names;
+}
+
+export function counted(count: number, singular: string, plural: string): string {
   return `${count} ${count === 1 ? singular : plural}`;
 }
 
