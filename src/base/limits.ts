@@ -252,6 +252,8 @@ export const LIMITS = {
    * to its end and refused.
    */
   maxRedisRequestBytes: 65 * MIB,
+  /** The maximum encoded size of one key in an RDB file. A reader holds all of it in memory. */
+  maxRdbEntryBytes: 2048 * MIB,
   /** The maximum number of connections to the Redis port. Idle ones cost little. */
   maxRedisConnections: 50_000,
   maxHttpConnections: 64,

@@ -35,7 +35,7 @@ import {
   unpack,
   writeLength,
 } from './dump-strings.js';
-import { itemsOfIntset, itemsOfListpack, itemsOfZiplist } from './packed-lists.js';
+import { itemsOfIntset, itemsOfListpack, itemsOfZiplist, itemsOfZipmap } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
 
 export { DumpError };
@@ -47,10 +47,10 @@ export { DumpError };
 const VERSION = 6;
 const FOOTER_BYTES = 10;
 
-/** A decoded value. `fields` are in the store's form. */
+/** A decoded value. `fields` are in the store's form, and `changes` describes what that form cannot keep. */
 export type DumpedValue =
   | { readonly of: undefined; readonly value: Uint8Array }
-  | { readonly of: Collection; readonly fields: readonly Field[] };
+  | { readonly of: Collection; readonly fields: readonly Field[]; readonly changes?: readonly string[] };
 
 const badChecksum = (): DumpError => new DumpError('ERR DUMP payload version or checksum are wrong');
 
@@ -176,8 +176,15 @@ export function* decodeInPieces(
   const checksum = new Crc64();
   yield* addInPieces(checksum, dump.subarray(0, end + 2));
   if (dump.readBigUInt64LE(end + 2) !== checksum.value) throw badChecksum();
-  const body = new DumpReader(dump.subarray(1, end), mostBytes);
-  switch (dump[0]) {
+  return yield* decodeValue(dump.readUInt8(0), new DumpReader(dump.subarray(1, end), mostBytes), indexesGroups);
+}
+
+/**
+ * Decodes the value of a dump, or of a key in an RDB file. It must fill `body`.
+ * @throws DumpError if the value is invalid.
+ */
+export function* decodeValue(type: number, body: DumpReader, indexesGroups: boolean): Paced<DumpedValue> {
+  switch (type) {
     case TYPE.string: {
       const string = body.next();
       body.mustEnd();
@@ -189,10 +196,12 @@ export function* decodeInPieces(
       return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfListpack)) };
     case TYPE['hash as ziplist']:
       return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfZiplist)) };
+    case TYPE['hash as zipmap']:
+      return { of: 'hash', fields: yield* fieldsOf(inList(body.last(), itemsOfZipmap)) };
     case EXPIRING_HASH_TYPES.valkey:
     case EXPIRING_HASH_TYPES.redisTable:
     case EXPIRING_HASH_TYPES.redisListpack:
-      return { of: 'hash', fields: yield* readExpiringHash(body, dump[0]) };
+      return { of: 'hash', fields: yield* readExpiringHash(body, type) };
     case TYPE.set:
       return yield* collectionOf('set', yield* stringsIn(body, body.length()));
     case TYPE['set as intset']:
@@ -209,6 +218,8 @@ export function* decodeInPieces(
       return yield* scoredOf(inList(body.last(), itemsOfListpack));
     case TYPE.list:
       return yield* collectionOf('list', yield* stringsIn(body, body.length()));
+    case TYPE['list as ziplist']:
+      return yield* collectionOf('list', inList(body.last(), itemsOfZiplist));
     case TYPE['list of ziplists']: {
       const parts = yield* stringsIn(body, body.length());
       return yield* collectionOf(
@@ -221,7 +232,9 @@ export function* decodeInPieces(
     case STREAM_TYPES.first:
     case STREAM_TYPES.withCounts:
     case STREAM_TYPES.withActivity:
-      return { of: 'stream', fields: yield* readStream(body, dump[0], indexesGroups) };
+    case STREAM_TYPES.withProducers:
+    case STREAM_TYPES.withReleased:
+      return { of: 'stream', ...(yield* readStream(body, type, indexesGroups)) };
     default:
       throw new DumpError('ERR only strings, hashes, sets, sorted sets, lists and streams can be restored');
   }

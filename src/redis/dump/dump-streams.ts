@@ -2,11 +2,12 @@
  * Encodes and decodes a stream in a dump (dump-format.ts). Numbers are encoded as lengths and an ID as two of them. A
  * raw ID has 16 bytes and a time has 8.
  *
- *   stream   := count (raw ID(string) node(string))* length last-ID [first-ID deleted-ID added] count group*
+ *   stream   := count (raw ID(string) node(string))* length last-ID [first-ID deleted-ID added] count group* [IDMP]
  *   node     := live deleted count field* 0 entry*                                     a listpack
  *   entry    := flags ms number (value* | count (field value)*) items                  its ID as a delta from that of its node
- *   group    := name(string) last-ID [read] count (raw ID, time, deliveries)* count consumer*
+ *   group    := name(string) last-ID [read] count (raw ID, time, deliveries)* count consumer* [count raw ID*]
  *   consumer := name(string) seen-time [active-time] count raw ID*
+ *   IDMP     := duration size count (producer(string) count (name(string) ID)*)* added duplicates
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
@@ -19,8 +20,14 @@ import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from '../../types/stream-
 import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
 import { encodeListpack, itemsOfListpack } from './packed-lists.js';
 
-/** The stream type bytes of Redis 5, 7.0 and 7.2. */
-export const STREAM_TYPES = { first: 15, withCounts: 19, withActivity: 21 } as const;
+/** The stream type bytes of Redis 5, 7.0, 7.2, 8.6 and 8.8. */
+export const STREAM_TYPES = {
+  first: 15,
+  withCounts: 19,
+  withActivity: 21,
+  withProducers: 26,
+  withReleased: 27,
+} as const;
 /** Returns the dump format version that introduced a stream's encoding, given its type byte. */
 export const streamVersionOf = (type: number | undefined): number => (type === STREAM_TYPES.first ? 9 : 10);
 
@@ -122,7 +129,11 @@ function timeOf(ms: number): Uint8Array {
  * @param indexesGroups As in `StreamWriter`.
  * @throws DumpError if the payload is invalid.
  */
-export function* readStream(body: DumpReader, type: number, indexesGroups: boolean): Paced<readonly Field[]> {
+export function* readStream(
+  body: DumpReader,
+  type: number,
+  indexesGroups: boolean,
+): Paced<{ readonly fields: readonly Field[]; readonly changes?: readonly string[] }> {
   const fields = new MemoryFields();
   const stream = new Stream(fields, { indexesGroups, random: Math.random });
   for (let nodes = body.length(); nodes > 0; nodes--) {
@@ -140,14 +151,38 @@ export function* readStream(body: DumpReader, type: number, indexesGroups: boole
     stream.deletedId = readName(body);
     stream.added = whole(body.longLength());
   }
+  let released = 0;
   for (let groups = body.length(); groups > 0; groups--) {
     const name = body.string();
     if (stream.group(name) !== undefined) throw badFormat();
-    yield* readGroup(body, type, stream, stream.createGroup(name));
+    released += yield* readGroup(body, type, stream, stream.createGroup(name));
   }
+  const changes: string[] = [];
+  if (released > 0) changes.push('entries released by XNACK are pending for a consumer with an empty name');
+  if (type >= STREAM_TYPES.withProducers && (yield* skipProducers(body)) > 0)
+    changes.push('the idempotency records of XADD IDMP are dropped');
   body.mustEnd();
   stream.save();
-  return yield* fields.all();
+  return { fields: yield* fields.all(), ...(changes.length > 0 && { changes }) };
+}
+
+/** Skips the state of idempotent producers, and returns the number of its records. */
+function* skipProducers(body: DumpReader): Paced<number> {
+  let records = 0;
+  body.length(); // duration
+  body.length(); // size
+  for (let producers = body.length(); producers > 0; producers--) {
+    body.next();
+    for (let left = body.length(); left > 0; left--) {
+      body.next();
+      readName(body);
+      if (++records % ITEMS_A_PIECE === 0) yield;
+    }
+    if (producers % ITEMS_A_PIECE === 0) yield;
+  }
+  body.length(); // added
+  body.length(); // duplicates
+  return records;
 }
 
 function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<Entry> {
@@ -174,7 +209,8 @@ function* entriesIn(name: Uint8Array, items: readonly Uint8Array[]): Generator<E
   }
 }
 
-function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group): Paced<void> {
+/** Returns the number of pending entries that had no consumer. */
+function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group): Paced<number> {
   group.lastId = readName(body);
   if (type === STREAM_TYPES.first) group.entriesRead = stream.entriesUpTo(group.lastId);
   else {
@@ -185,10 +221,8 @@ function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group
   for (let left = body.length(); left > 0; left--) {
     pending.set(idIn(body.take(ID_BYTES)), { deliveredMs: readTime(body), deliveries: whole(body.longLength()) });
   }
-  for (let consumers = body.length(); consumers > 0; consumers--) {
-    const consumer = group.consumers.findOrCreate(body.string(), readTime(body));
-    consumer.activeMs = type === STREAM_TYPES.withActivity ? readTime(body) : consumer.seenMs;
-    for (let left = body.length(); left > 0; left--) {
+  function* deliver(consumer: Consumer, count: number): Paced<void> {
+    for (let left = count; left > 0; left--) {
       const id = idIn(body.take(ID_BYTES));
       const delivery = pending.get(id);
       if (delivery === undefined) throw badFormat();
@@ -196,8 +230,17 @@ function* readGroup(body: DumpReader, type: number, stream: Stream, group: Group
       yield* group.deliver({ id, consumer, ...delivery });
     }
   }
+  for (let consumers = body.length(); consumers > 0; consumers--) {
+    const consumer = group.consumers.findOrCreate(body.string(), readTime(body));
+    consumer.activeMs = type >= STREAM_TYPES.withActivity ? readTime(body) : consumer.seenMs;
+    yield* deliver(consumer, body.length());
+  }
+  const released = type >= STREAM_TYPES.withReleased ? body.length() : 0;
+  // XPENDING of Redis shows this name too, and XAUTOCLAIM finds the entries.
+  if (released > 0) yield* deliver(group.consumers.findOrCreate(EMPTY_BYTES, 0), released);
   if (pending.size > 0) throw badFormat();
   group.save();
+  return released;
 }
 
 const readName = (body: DumpReader): bigint => idOf(body.longLength(), body.longLength());

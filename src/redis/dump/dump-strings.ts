@@ -17,6 +17,9 @@ export const badFormat = (): DumpError => new DumpError('ERR Bad data format');
 /** The size of a piece: a few milliseconds of work. */
 const UNPACKED_BYTES_A_PIECE = 256 * 1024;
 
+/** The longest LZF back-reference has 3 bytes and stands for 264. */
+const MAX_EXPANSION = 88;
+
 export const INFINITE_SCORES: ReadonlyMap<number, number> = new Map([
   [254, Infinity],
   [255, -Infinity],
@@ -125,7 +128,7 @@ export class DumpReader {
   }
 }
 
-const INTEGER_BYTES: ReadonlyMap<number, number> = new Map([
+export const INTEGER_BYTES: ReadonlyMap<number, number> = new Map([
   [0xc0, 1],
   [0xc1, 2],
   [0xc2, 4],
@@ -155,9 +158,13 @@ export function writeLength(target: Uint8Array, at: number, length: number): num
   return at + 5;
 }
 
-function readLength(bytes: Buffer, at: number): { readonly length: number; readonly next: number } {
+/** Returns the size of a length, given its first byte, or Infinity if no length begins with it. */
+export const lengthWidth = (first: number): number =>
+  first >> 6 === 0 ? 1 : first >> 6 === 1 ? 2 : first === 0x80 ? 5 : first === 0x81 ? 9 : Infinity;
+
+export function readLength(bytes: Buffer, at: number): { readonly length: number; readonly next: number } {
   const first = bytes[at] ?? 0xff;
-  const width = first >> 6 === 0 ? 1 : first >> 6 === 1 ? 2 : first === 0x80 ? 5 : first === 0x81 ? 9 : Infinity;
+  const width = lengthWidth(first);
   if (at + width > bytes.length) throw badFormat();
   const length =
     width === 1
@@ -175,6 +182,7 @@ function readLength(bytes: Buffer, at: number): { readonly length: number; reado
  * back-reference.
  */
 export function* unpack({ input, length }: Packed): Generator<undefined, Uint8Array, undefined> {
+  if (length > MAX_EXPANSION * input.length) throw badFormat();
   const output = length === 0 ? EMPTY_BYTES : new Uint8Array(length);
   let to = 0;
   let pieceEnd = UNPACKED_BYTES_A_PIECE;

@@ -51,6 +51,29 @@ export function itemsOfIntset(bytes: Buffer): readonly Uint8Array[] {
   });
 }
 
+/**
+ * Decodes a zipmap, the small hash of Redis 2.4.
+ *
+ *   zipmap := count(1) (length name length padding(1) value unused*)* 0xFF              length := 0..253 | 254 uint32
+ * @throws BrokenList if it is malformed.
+ */
+export function itemsOfZipmap(bytes: Buffer): readonly Uint8Array[] {
+  const items: Uint8Array[] = [];
+  let at = 1;
+  while (bytes[at] !== END) {
+    const width = bytes[at] === 254 ? 5 : 1;
+    if (at + width >= bytes.length) throw new BrokenList();
+    const length = width === 1 ? bytes.readUInt8(at) : bytes.readUInt32LE(at + 1);
+    at += width;
+    const padding = items.length % 2 === 1 ? bytes.readUInt8(at++) : 0;
+    const { value, next } = text(bytes, at, length);
+    items.push(value);
+    at = next + padding;
+  }
+  if (at + 1 !== bytes.length) throw new BrokenList();
+  return items;
+}
+
 function itemsFrom(
   bytes: Buffer,
   headerBytes: number,

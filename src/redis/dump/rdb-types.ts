@@ -6,6 +6,9 @@ export const TYPE = {
   zset: 3,
   hash: 4,
   'zset with doubles': 5,
+  module: 7,
+  'hash as zipmap': 9,
+  'list as ziplist': 10,
   'set as intset': 11,
   'zset as ziplist': 12,
   'hash as ziplist': 13,
@@ -14,4 +17,5 @@ export const TYPE = {
   'zset as listpack': 17,
   'list of listpacks': 18,
   'set as listpack': 20,
+  array: 28,
 } as const;

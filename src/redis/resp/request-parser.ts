@@ -23,6 +23,7 @@ export class ProtocolError extends Error {}
 const CR = 0x0d;
 const LF = 0x0a;
 const ARRAY = 0x2a; // *
+const ANNOTATION = 0x23; // #
 const BULK = 0x24; // $
 /** Redis's limits for an inline command, a length field, and a bulk string that is read at all. */
 const MAX_LINE_BYTES = 64 * 1024;
@@ -62,6 +63,25 @@ export class RequestParser {
    */
   private whole: Buffer | undefined;
 
+  private readonly isLog: boolean;
+
+  /**
+   * @param source A log is an AOF or a replication stream. It has annotations instead of inline commands, and its
+   *   requests are never discarded for their size.
+   */
+  constructor(source: 'client' | 'log' = 'client') {
+    this.isLog = source === 'log';
+  }
+
+  /** The number of pushed bytes that have not been parsed. */
+  get unreadBytes(): number {
+    return this.chunk.length - this.at;
+  }
+
+  get isBetweenRequests(): boolean {
+    return this.missing === 0 && this.unreadBytes === 0;
+  }
+
   /** Takes ownership of more input. Call it when `next` has returned undefined. */
   push(bytes: Buffer): void {
     this.chunk = this.at === this.chunk.length ? bytes : Buffer.concat([this.chunk.subarray(this.at), bytes]);
@@ -94,7 +114,7 @@ export class RequestParser {
         if (name !== undefined) return { name: nameOf(name).text, args: words, excessBytes: 0 };
         continue;
       }
-      const count = this.readLength('multibulk', LIMITS.maxRedisArguments);
+      const count = this.readLength('multibulk', this.isLog ? MAX_ANNOUNCED_BYTES : LIMITS.maxRedisArguments);
       if (count === undefined) return undefined;
       if (count <= 0) continue;
       this.missing = count;
@@ -114,7 +134,7 @@ export class RequestParser {
   }
 
   private get isExcessive(): boolean {
-    return this.bytes + Math.max(0, this.length) > LIMITS.maxRedisRequestBytes;
+    return this.bytes + Math.max(0, this.length) > LIMITS.maxRedisRequestBytes && !this.isLog;
   }
 
   /** Returns false if more bytes are needed. */
@@ -218,6 +238,10 @@ export class RequestParser {
     if (end < 0) return undefined;
     this.at = end + 1;
     const line = chunk.subarray(at, chunk[end - 1] === CR && end > at ? end - 1 : end);
+    if (this.isLog) {
+      if (line.length === 0 || line[0] === ANNOTATION) return [];
+      throw new ProtocolError("expected '*'");
+    }
     const words = splitWords(line);
     if (words === undefined) throw new ProtocolError('unbalanced quotes in request');
     if (HTTP_WORDS.has(words[0]?.toString('latin1').toLowerCase() ?? '')) {

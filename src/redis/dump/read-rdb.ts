@@ -1,0 +1,243 @@
+/**
+ * Reads an RDB file of Redis, Valkey or dcache as a stream. Memory is bounded by the largest key.
+ *
+ *   file  := ("REDIS" 4 digits | "VALKEY" 3 digits) entry* 0xFF checksum(8 bytes)         0: checksums are disabled
+ *   entry := opcode(1 byte) operands | type(1 byte) name(string) value                    values: dump-format.ts
+ *
+ * A file of any version is read as long as its types and opcodes are known. An unknown one has no length, so it is fatal.
+ */
+import { presentLine, toLatin1 } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LargeMap } from '../../base/large-map.js';
+import { finished } from '../../base/paced.js';
+import { MAX_48_BITS } from '../../store/segments/record.js';
+import { decodeValue, type DumpedValue } from './dump-format.js';
+import { LIBRARY_OPCODE } from './dump-functions.js';
+import { badFormat, DumpError, DumpReader } from './dump-strings.js';
+import { RdbInput, type Reading } from './rdb-input.js';
+import { TYPE } from './rdb-types.js';
+import { moduleNameIn, REDIS_VALUES, skipModuleItems, VALKEY_VALUES } from './skip-values.js';
+
+export const RDB_MAGIC = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/;
+const MAGIC_BYTES = 9;
+const FIRST_VERSION_WITH_CHECKSUM = 5;
+const FIELD_EXPIRY_AUX = 'dcache-field-expiry';
+/** Limits the decompressed bytes of one value. */
+const MAX_UNPACKED_BYTES = 2 ** 32 - 1;
+
+const OPCODE = {
+  /** An unfinished slot import in Valkey, and a module's metadata for the next key in Redis. */
+  slotImportOrKeyMetadata: 243,
+  slotInfo: 244,
+  moduleAux: 247,
+  idle: 248,
+  frequency: 249,
+  aux: 250,
+  resizeDatabase: 251,
+  expiryMs: 252,
+  expirySeconds: 253,
+  selectDatabase: 254,
+  end: 255,
+} as const;
+
+export interface RdbKey {
+  readonly type: 'key';
+  readonly database: number;
+  readonly name: Buffer;
+  readonly expiresAtMs: number | undefined;
+  /** The value, or the name of a type that dcache lacks. */
+  readonly value: DumpedValue | string;
+  readonly hasModuleMetadata: boolean;
+}
+
+export type RdbEntry =
+  | RdbKey
+  | { readonly type: 'library'; readonly code: Buffer }
+  /** Server state that dcache has no equivalent of. */
+  | { readonly type: 'metadata'; readonly name: Buffer; readonly description: string };
+
+/** What opcodes have announced about the next key. */
+interface KeyPrefix {
+  expiresAtMs?: number;
+  fieldExpiry?: LargeMap<number>;
+  hasModuleMetadata?: true;
+}
+
+export class RdbReader {
+  readonly aux = new Map<string, Buffer>();
+  private readonly input = new RdbInput();
+  private readonly indexesGroups: boolean;
+  private magic = '';
+  private database = 0;
+  private prefix: KeyPrefix = {};
+  /** The name of the key being read, for messages. */
+  private name: Buffer | undefined;
+
+  /** @param indexesGroups As in `StreamWriter`. */
+  constructor(indexesGroups: boolean) {
+    this.indexesGroups = indexesGroups;
+  }
+
+  /** The number of bytes parsed. */
+  get offset(): number {
+    return this.input.offset;
+  }
+
+  /** After `read`, the bytes that arrived beyond the checksum. */
+  get rest(): Buffer {
+    return this.input.unread;
+  }
+
+  /**
+   * Yields the entries. It stops after the checksum, and leaves `chunks` open.
+   * @throws DcacheError DATA_CORRUPT or CHECKSUM_MISMATCH
+   */
+  async *read(chunks: AsyncIterator<Buffer>): AsyncGenerator<RdbEntry, void, undefined> {
+    try {
+      for (const entry of this.parse()) {
+        if (entry !== undefined) {
+          yield entry;
+          continue;
+        }
+        const chunk = await chunks.next();
+        if (chunk.done === true) throw this.corrupt('is truncated');
+        this.input.push(chunk.value);
+      }
+    } catch (error) {
+      throw error instanceof DumpError ? this.corrupt(`is damaged (${error.message.replace(/^ERR /, '')})`) : error;
+    }
+  }
+
+  private get isValkey(): boolean {
+    return this.magic.startsWith('VALKEY');
+  }
+
+  private corrupt(problem: string): DcacheError {
+    const key = this.name === undefined ? '' : `, in the key ${presentLine(this.name.subarray(0, 100))}`;
+    return new DcacheError('DATA_CORRUPT', `the RDB file ${problem} at byte ${this.input.entryOffset}${key}`);
+  }
+
+  /** Yields undefined when it needs another chunk. */
+  private *parse(): Generator<RdbEntry | undefined, void, undefined> {
+    const { input } = this;
+    this.magic = toLatin1(yield* input.take(MAGIC_BYTES));
+    const match = RDB_MAGIC.exec(this.magic);
+    if (match === null) throw this.corrupt('lacks its signature');
+    for (;;) {
+      input.entryOffset = input.offset;
+      this.name = undefined;
+      const opcode = yield* input.byte();
+      if (opcode === OPCODE.end) break;
+      const entry = yield* this.readEntry(opcode);
+      if (entry !== undefined) yield entry;
+    }
+    if (Number(match[1] ?? match[2]) < FIRST_VERSION_WITH_CHECKSUM) return;
+    const computed = input.checksumSoFar();
+    const stored = (yield* input.take(8)).readBigUInt64LE();
+    if (stored !== 0n && stored !== computed)
+      throw new DcacheError('CHECKSUM_MISMATCH', 'the RDB file is damaged: it does not match its checksum');
+  }
+
+  private *readEntry(opcode: number): Reading<RdbEntry | undefined> {
+    const { input } = this;
+    switch (opcode) {
+      case OPCODE.selectDatabase:
+        this.database = yield* input.length();
+        break;
+      case OPCODE.expiryMs:
+        this.prefix.expiresAtMs = Number((yield* input.take(8)).readBigInt64LE());
+        break;
+      case OPCODE.expirySeconds:
+        this.prefix.expiresAtMs = 1000 * (yield* input.take(4)).readInt32LE();
+        break;
+      case OPCODE.aux:
+        this.onAux(toLatin1(yield* input.string()), yield* input.string());
+        break;
+      case OPCODE.frequency:
+        yield* input.skip(1);
+        break;
+      case OPCODE.idle:
+        yield* input.skipLengths(1);
+        break;
+      case OPCODE.resizeDatabase:
+        yield* input.skipLengths(2);
+        break;
+      case OPCODE.slotInfo:
+        yield* input.skipLengths(3);
+        break;
+      case LIBRARY_OPCODE:
+        return { type: 'library', code: yield* input.string() };
+      case OPCODE.moduleAux:
+        return yield* this.readModuleAux();
+      case OPCODE.slotImportOrKeyMetadata:
+        if (this.isValkey) return yield* this.readSlotImport();
+        yield* this.skipKeyMetadata();
+        break;
+      default:
+        return yield* this.readKey(opcode);
+    }
+    return undefined;
+  }
+
+  private onAux(name: string, value: Buffer): void {
+    if (name !== FIELD_EXPIRY_AUX) return void this.aux.set(name, value);
+    const times = (this.prefix.fieldExpiry ??= new LargeMap());
+    for (const body = new DumpReader(value, MAX_UNPACKED_BYTES); !body.isAtEnd;) {
+      const field = toLatin1(body.string());
+      times.set(field, Math.min(Math.max(1, Number(body.take(8).readBigInt64LE())), MAX_48_BITS));
+    }
+  }
+
+  private *readModuleAux(): Reading<RdbEntry | undefined> {
+    const { input } = this;
+    const { offset } = input;
+    yield* input.skipLengths(3);
+    if ((yield* skipModuleItems(input)) === 0) return undefined;
+    const name = Buffer.from(moduleNameIn(input.since(offset)));
+    return { type: 'metadata', name, description: 'the global data of this module is dropped' };
+  }
+
+  private *readSlotImport(): Reading<RdbEntry> {
+    const { input } = this;
+    const name = yield* input.string();
+    yield* input.skipLengths(2 * (yield* input.length()));
+    return { type: 'metadata', name, description: 'this slot import was unfinished, so its keys may be outdated' };
+  }
+
+  private *skipKeyMetadata(): Reading {
+    for (let classes = yield* this.input.length(); classes > 0; classes--) {
+      yield* this.input.skip(4);
+      yield* skipModuleItems(this.input);
+      this.prefix.hasModuleMetadata = true;
+    }
+  }
+
+  private *readKey(type: number): Reading<RdbKey | undefined> {
+    const { input, database } = this;
+    const skip = (this.isValkey ? VALKEY_VALUES : REDIS_VALUES).get(type);
+    if (skip === undefined)
+      throw this.corrupt(`is damaged or too new (${this.magic}): it has the unknown type ${type}`);
+    const { expiresAtMs, fieldExpiry, hasModuleMetadata = false } = this.prefix;
+    this.prefix = {};
+    const name = (this.name = yield* input.string());
+    const { offset } = input;
+    yield* skip(input);
+    const body = input.since(offset);
+    // Some versions of Redis could save a collection without elements, and all skip it when they load.
+    if (type !== TYPE.string && body.length === 1) return undefined;
+    return { type: 'key', database, name, expiresAtMs, value: this.decode(type, body, fieldExpiry), hasModuleMetadata };
+  }
+
+  private decode(type: number, body: Buffer, fieldExpiry: LargeMap<number> | undefined): RdbKey['value'] {
+    if (type === TYPE.module) return moduleNameIn(body);
+    if (type === TYPE.array) return 'array';
+    const value = finished(decodeValue(type, new DumpReader(body, MAX_UNPACKED_BYTES), this.indexesGroups));
+    if (fieldExpiry === undefined) return value;
+    if (value.of !== 'hash') throw badFormat();
+    const fields = value.fields.map((field) => {
+      const expiresAtMs = fieldExpiry.get(toLatin1(field.name));
+      return expiresAtMs === undefined ? field : { ...field, expiresAtMs };
+    });
+    return { of: 'hash', fields };
+  }
+}
