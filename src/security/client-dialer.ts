@@ -49,7 +49,7 @@ export function clientDialer({ tls, user, password }: ClientCredentials): Dialer
   };
 }
 
-function tlsOptions({ ca, cert, key, serverName, clusterSecret }: TlsOptions): () => ConnectionOptions {
+export function tlsOptions({ ca, cert, key, serverName, clusterSecret }: TlsOptions): () => ConnectionOptions {
   if (clusterSecret !== undefined) {
     const options = withSecret(keyOfSecret(clusterSecret.trim(), 'the cluster secret'));
     return () => options;

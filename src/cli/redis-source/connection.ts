@@ -1,14 +1,21 @@
-/** Wraps one pipelined connection to a source Redis. No reply is lost and no command is sent twice. */
+/** Wraps one pipelined connection to a server of the Redis protocol. No reply is lost and no command is sent twice. */
+import type { ConnectionOptions } from 'node:tls';
 import type { Redis } from 'ioredis';
 import { isIP } from 'node:net';
 import { nameOf, type RedisAddress } from './address.js';
 import { connectionProblem, replyProblem } from './problems.js';
 
 /** An ioredis method name and its arguments. Methods whose names end in Buffer return bytes. */
-export type Question = readonly [method: string, ...args: (string | number | Buffer)[]];
+export type Question = readonly [method: string, ...args: (string | number | Buffer | readonly Buffer[])[]];
+
+interface OpenOptions {
+  readonly tls?: ConnectionOptions;
+  /** The least time for which the server may be silent while a reply is due. */
+  readonly silenceMs?: number;
+}
 
 /** Matches the error of a server that requires no password, in which case a supplied password is harmless. */
-const NEEDS_NO_PASSWORD = /no password is set|without any password configured/;
+export const NEEDS_NO_PASSWORD = /no password is set|without any password configured/;
 
 export class RedisConnection {
   /** The server's host:port, for messages. */
@@ -27,15 +34,15 @@ export class RedisConnection {
    * Connects, authenticates and selects the address's database.
    * @param timeoutMs The timeout for connecting, and for silence while a reply is due.
    */
-  static async open(address: RedisAddress, timeoutMs: number): Promise<RedisConnection> {
+  static async open(address: RedisAddress, timeoutMs: number, options: OpenOptions = {}): Promise<RedisConnection> {
     const { host, port, isTls, user, password, database } = address;
     const { Redis } = await import('ioredis');
     const redis = new Redis({
       host,
       port,
-      ...(isTls ? { tls: isIP(host) === 0 ? { servername: host } : {} } : {}),
+      ...(isTls ? { tls: { ...(isIP(host) === 0 && { servername: host }), ...options.tls } } : {}),
       connectTimeout: timeoutMs,
-      socketTimeout: timeoutMs,
+      socketTimeout: Math.max(timeoutMs, options.silenceMs ?? 0),
       lazyConnect: true,
       // Logging in and what may go wrong with it is up to us: ioredis would write to the terminal, or go on with another database.
       enableReadyCheck: false,
@@ -69,6 +76,13 @@ export class RedisConnection {
     const [reply] = await this.ask([question]);
     if (reply instanceof Error) throw replyProblem(this.name, reply);
     return reply;
+  }
+
+  /** Returns the fields of a section of INFO, or none if the server denies it. */
+  async info(section: string): Promise<ReadonlyMap<string, string>> {
+    const [text] = await this.ask([['info', section]]);
+    const lines = typeof text === 'string' ? [...text.matchAll(/^([^#:\s]+):([^\r\n]*)/gm)] : [];
+    return new Map(lines.map(([, name = '', value = '']) => [name, value]));
   }
 
   close(): void {

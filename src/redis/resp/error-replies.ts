@@ -35,5 +35,9 @@ export function failureText(error: unknown, isWrite = false): string {
 export function isClusterFailure(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return false;
   if (!('type' in reply)) return reply.some(isClusterFailure);
-  return reply.type === 'error' && /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/.test(reply.text);
+  return reply.type === 'error' && isClusterFailureText(reply.text);
+}
+
+export function isClusterFailureText(text: string): boolean {
+  return /^(?:TRYAGAIN|CLUSTERDOWN|ERR outcome unknown)/.test(text);
 }
