@@ -1,12 +1,11 @@
 /** Sets the records of a file or of another cache, batch by batch, with a progress bar. */
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { DcacheClient } from '../../client/client.js';
-import { setHash } from '../../client/hashes.js';
 import { forEachKey } from '../../client/multi-key.js';
 import type { Progress } from '../output/progress.js';
 import type { KvRecord, RecordBatch } from './record.js';
 import { exitBySignal, handleInterrupt } from '../../system/stop-signals.js';
-import { LIMITS } from '../../base/limits.js';
+import { RecordWriter } from './record-writer.js';
 
 /**
  * Rejects with the failure and the number of keys set before it. Ctrl-C also reports that number.
@@ -17,7 +16,7 @@ export async function setRecords(
   client: DcacheClient<Buffer>,
   batches: AsyncIterable<RecordBatch>,
   ttlMs: number | undefined,
-  progress: Progress,
+  progress: Pick<Progress, 'stop'> & { update(position: number, note: string, keys: number): void },
 ): Promise<{ readonly loaded: number; readonly expired: number }> {
   let done = 0;
   let expired = 0;
@@ -27,17 +26,12 @@ export async function setRecords(
     exitBySignal('SIGINT');
   };
   const stopHandling = handleInterrupt(onInterrupt);
+  const writer = new RecordWriter(client, ttlMs);
   try {
-    for await (const { records, position } of batches) {
-      await forEachKey(lastOfEachKey(records), async ({ key, value, fields, of, ttlMs: relative, endsAtMs }) => {
-        const own = endsAtMs === undefined ? relative : Math.min(endsAtMs - Date.now(), LIMITS.maxTtlMs);
-        if (own !== undefined && own < 1) return void expired++;
-        if (fields === undefined) await client.set(key, value, { ttlMs: own ?? ttlMs });
-        else await setHash(client, key, fields, { ttlMs: own ?? ttlMs, of });
-        done++;
-      });
-      progress.update(position, `${done} keys`);
-    }
+    await overlapping(batches, async ({ records, position }) => {
+      await forEachKey(lastOfEachKey(records), async (record) => ((await writer.write(record)) ? done++ : expired++));
+      progress.update(position, `${done} keys`, done);
+    });
     return { loaded: done, expired };
   } catch (error) {
     const failure = asDcacheError(error);
@@ -46,6 +40,24 @@ export async function setRecords(
   } finally {
     stopHandling();
     progress.stop();
+  }
+}
+
+/** Writes one batch at a time, and reads the next one meanwhile. */
+async function overlapping(
+  batches: AsyncIterable<RecordBatch>,
+  write: (batch: RecordBatch) => Promise<void>,
+): Promise<void> {
+  let writing = Promise.resolve();
+  try {
+    for await (const batch of batches) {
+      await writing;
+      writing = write(batch);
+      // A failure is thrown where the promise is awaited.
+      writing.catch(() => undefined);
+    }
+  } finally {
+    await writing;
   }
 }
 

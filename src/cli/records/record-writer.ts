@@ -1,0 +1,112 @@
+/**
+ * Writes the records of an import. A record replaces its key, so it can be written again after an unknown outcome, and
+ * the import survives a failover. The client batches the requests of concurrent writes, and a string or a small
+ * collection is one request.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { DcacheClient } from '../../client/client.js';
+import { requestsOf, setHash } from '../../client/hashes.js';
+import { putCollection } from '../../redis/collections/put-collection.js';
+import { endOf } from '../../redis/exec/command.js';
+import type { Ask } from '../../service/ask.js';
+import { chunksOf } from '../../service/whole-collections.js';
+import type { Collection } from '../../store/collection.js';
+import type { Field } from '../../store/hashes/fields.js';
+import { ALWAYS, FOREVER, type Lifetime } from '../../store/requests.js';
+import { pause } from '../../system/pause.js';
+import type { KvRecord } from './record.js';
+
+/** An import fails when no write has succeeded for this many request timeouts. */
+const TIMEOUTS_WITHOUT_PROGRESS = 6;
+const RETRY_PAUSE_MS = 250;
+/** The longest key that leaves room for the suffix of a temporary key. */
+const MAX_STAGED_KEY_BYTES = LIMITS.maxKeyBytes - 64;
+
+/** Returns whether a failover can cause this error. */
+export function isTransient(error: unknown): error is DcacheError {
+  if (!(error instanceof DcacheError)) return false;
+  return error.retryable || error.code === 'OUTCOME_UNKNOWN' || error.code === 'DEADLINE_EXCEEDED';
+}
+
+export class RecordWriter {
+  private readonly ask: Ask;
+  private readonly timeoutMs: number;
+  private readonly ttlMs: number | undefined;
+  private hasSucceeded = false;
+  /** The time of the first failure since the last record was written. */
+  private failingSinceMs: number | undefined;
+
+  /** @param ttlMs The TTL for records that have none of their own. */
+  constructor(client: DcacheClient<Buffer>, ttlMs?: number) {
+    ({ ask: this.ask, timeoutMs: this.timeoutMs } = requestsOf(client));
+    this.ttlMs = ttlMs;
+  }
+
+  /** Returns false, and writes nothing, if the key or all its fields have expired. */
+  async write(record: KvRecord): Promise<boolean> {
+    const { key, value, of, endsAtMs = Infinity } = record;
+    const nowMs = Date.now();
+    const fields = record.fields?.filter(({ expiresAtMs = Infinity }) => expiresAtMs > nowMs);
+    if (endsAtMs <= nowMs || fields?.length === 0) return false;
+    const lifetime = this.lifetimeOf(record);
+    await this.retrying<unknown>(() =>
+      fields === undefined
+        ? this.ask({ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false })
+        : this.writeCollection(key, of, fields, lifetime),
+    );
+    this.onProgress();
+    return true;
+  }
+
+  async delete(key: Uint8Array): Promise<void> {
+    await this.retrying(() => this.ask({ type: 'delete', key, condition: ALWAYS }));
+    this.onProgress();
+  }
+
+  private onProgress(): void {
+    this.hasSucceeded = true;
+    this.failingSinceMs = undefined;
+  }
+
+  private lifetimeOf({ endsAtMs, ttlMs = this.ttlMs }: KvRecord): Lifetime {
+    if (endsAtMs !== undefined) return { type: 'until', atMs: endOf(BigInt(Math.floor(endsAtMs))) };
+    return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
+  }
+
+  /** A part of a hash or set is valid, but a part of a B-tree is not, so a large tree is built under a temporary key. */
+  private writeCollection(
+    key: Buffer,
+    of: Collection | undefined,
+    fields: readonly Field[],
+    lifetime: Lifetime,
+  ): Promise<unknown> {
+    const isTree = of === 'list' || of === 'zset' || of === 'stream';
+    if (!isTree || key.length > MAX_STAGED_KEY_BYTES || fitsOneRequest(fields))
+      return setHash(this.ask, key, fields, { lifetime, of });
+    // The deletion of the temporary key must outlast the failover that interrupted its writes.
+    const ask: Ask = (request) =>
+      request.type === 'delete' ? this.retrying(() => this.ask(request)) : this.ask(request);
+    return putCollection(ask, key, { of, fields, lifetime }, []);
+  }
+
+  private async retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        // A cluster that is down from the start is reported at once.
+        if (!this.hasSucceeded && error.outcome === 'not-done') throw error;
+        this.failingSinceMs ??= performance.now();
+        if (performance.now() - this.failingSinceMs > TIMEOUTS_WITHOUT_PROGRESS * this.timeoutMs) throw error;
+        await pause(RETRY_PAUSE_MS);
+      }
+    }
+  }
+}
+
+function fitsOneRequest(fields: readonly Field[]): boolean {
+  const [first] = chunksOf(fields);
+  return first?.length === fields.length;
+}

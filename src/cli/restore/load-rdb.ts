@@ -1,0 +1,152 @@
+/** Loads an RDB file into a cluster, for `restore`, `kv load` and the snapshot of a migration. */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { countDatabases } from '../../client/databases.js';
+import { maxFieldBytes, requestsOf } from '../../client/hashes.js';
+import { type Features, featuresOf } from '../../compat/features.js';
+import type { DumpedValue } from '../../redis/dump/dump-format.js';
+import { type RdbKey, RdbReader } from '../../redis/dump/read-rdb.js';
+import { ALL_DATABASES, DATABASES, keyIn } from '../../store/databases.js';
+import { type Field, fieldBytes, hasExpiry } from '../../store/hashes/fields.js';
+import { type Connection, withClient } from '../base-command.js';
+import { Replayer } from '../migrate/replayer.js';
+import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
+import type { KvRecord, RecordBatch } from '../records/record.js';
+import { setRecords } from '../records/set-records.js';
+import { counted, type LeftOut } from '../redis-source/left-out.js';
+import { fetchReport } from '../report-source.js';
+
+export interface LoadOptions {
+  readonly connection: Connection;
+  readonly leftOut: LeftOut;
+  /** Loads only this database, into database 0. */
+  readonly onlyDatabase?: number | undefined;
+  /** Applied to the expiry times of keys and fields before they are compared with the clock. */
+  readonly mapExpiry?: ((atMs: number) => number) | undefined;
+  /** The TTL for keys that have none. */
+  readonly ttlMs?: number | undefined;
+  readonly onProgress: (bytes: number, keys: number) => void;
+}
+
+export interface Loaded {
+  readonly loaded: number;
+  readonly expired: number;
+  readonly aux: ReadonlyMap<string, Buffer>;
+  /** The bytes that were read beyond the checksum. */
+  readonly rest: Buffer;
+}
+
+export type TargetMode = 'empty' | 'merge' | 'replace';
+
+const NO_VALUE = Buffer.alloc(0);
+
+/** Returns the number of keys in all databases. */
+export async function countKeys(connection: Connection): Promise<number> {
+  return (await withClient(connection, countDatabases)).reduce((sum, count) => sum + count, 0);
+}
+
+/** Checks that the cluster has no keys, or deletes them in all databases. Function libraries stay. */
+export async function prepareTarget(connection: Connection, mode: TargetMode): Promise<void> {
+  if (mode === 'merge') return;
+  if (mode === 'replace') {
+    await withClient(connection, (client) => requestsOf(client).ask({ type: 'flush', database: ALL_DATABASES }));
+    return;
+  }
+  const keys = await countKeys(connection);
+  if (keys === 0) return;
+  throw new DcacheError(
+    'INVALID_ARGUMENT',
+    `the cluster has ${counted(keys, 'key', 'keys')}; pass --merge to overwrite only keys of the same name, or --replace to delete all keys first`,
+  );
+}
+
+/** Loads keys and function libraries. Stops after the checksum, and leaves `input` open. */
+export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions): Promise<Loaded> {
+  const { connection, leftOut, ttlMs, onProgress } = options;
+  const features = featuresOf((await fetchReport(connection)).clusterVersion);
+  const reader = new RdbReader(features.consumerIndexes);
+  const libraries: Buffer[] = [];
+  async function* batches(): AsyncGenerator<RecordBatch> {
+    let records: KvRecord[] = [];
+    let bytes = 0;
+    for await (const entry of reader.read(input)) {
+      if (entry.type === 'library') libraries.push(entry.code);
+      if (entry.type === 'metadata') leftOut.add('metadata', entry.name, entry.description);
+      const record = entry.type === 'key' ? recordOf(entry, features, options) : undefined;
+      if (record === undefined) continue;
+      const { key, value, fields = [] } = record;
+      bytes += fields.reduce((sum, field) => sum + fieldBytes(field), key.length + value.length);
+      if (records.push(record) < BATCH_RECORDS && bytes < BATCH_BYTES) continue;
+      yield { records, position: reader.offset };
+      [records, bytes] = [[], 0];
+    }
+    yield { records, position: reader.offset };
+  }
+  const counts = await withClient(connection, (client) =>
+    setRecords(client, batches(), ttlMs, {
+      update: (bytes, _, keys) => onProgress(bytes, keys),
+      stop: () => undefined,
+    }),
+  );
+  if (libraries.length > 0) await loadLibraries(libraries, options);
+  return { ...counts, aux: reader.aux, rest: reader.rest };
+}
+
+async function loadLibraries(codes: readonly Buffer[], { connection, leftOut }: LoadOptions): Promise<void> {
+  const command = ['FUNCTION', 'LOAD', 'REPLACE'].map((word) => Buffer.from(word));
+  const replayer = await Replayer.open(connection, leftOut);
+  try {
+    await replayer.apply(codes.map((code) => ({ args: [...command, code], endOffset: 0 })));
+  } finally {
+    replayer.close();
+  }
+}
+
+/** Returns undefined for a key that is not loaded, and reports it unless `onlyDatabase` excludes it. */
+function recordOf(entry: RdbKey, features: Features, options: LoadOptions): KvRecord | undefined {
+  const { leftOut, onlyDatabase, mapExpiry } = options;
+  const { name, value, expiresAtMs } = entry;
+  if (onlyDatabase !== undefined && entry.database !== onlyDatabase) return undefined;
+  const database = onlyDatabase === undefined ? entry.database : 0;
+  if (database >= (features.databases ? DATABASES : 1))
+    return void leftOut.add('database', name, `the cluster has no database ${database}`);
+  if (value === 'array') return void leftOut.add('type', name, 'dcache has no arrays');
+  if (typeof value === 'string') return void leftOut.addTolerated('type', name, `it has the module type ${value}`);
+  const key = asBuffer(keyIn(database, name));
+  const problem = name.length === 0 ? 'the key is empty' : exceededLimit(key, value);
+  if (problem !== undefined) return void leftOut.addRefused(name, problem);
+  if (entry.hasModuleMetadata) leftOut.add('metadata', name, "a module's metadata is dropped");
+
+  const expiry = expiresAtMs === undefined ? undefined : { endsAtMs: mapExpiry?.(expiresAtMs) ?? expiresAtMs };
+  if (value.of === undefined) return { key, value: asBuffer(value.value), ttlMs: undefined, ...expiry };
+  for (const change of value.changes ?? []) leftOut.add('metadata', name, change);
+  const { of, fields } = value;
+  if (of !== 'hash') return { key, value: NO_VALUE, ttlMs: undefined, fields, of, ...expiry };
+  if (!features.valkey9Commands && fields.some(hasExpiry))
+    return void leftOut.add('field-expiry', name, 'hashes with expiring fields need release 0.4.0 on all nodes');
+  return {
+    key,
+    value: NO_VALUE,
+    ttlMs: undefined,
+    fields: mapExpiry ? mapFields(fields, mapExpiry) : fields,
+    ...expiry,
+  };
+}
+
+function mapFields(fields: readonly Field[], mapExpiry: (atMs: number) => number): readonly Field[] {
+  return fields.map((field) =>
+    field.expiresAtMs === undefined ? field : { ...field, expiresAtMs: mapExpiry(field.expiresAtMs) },
+  );
+}
+
+function exceededLimit(key: Buffer, value: DumpedValue): string | undefined {
+  const above = (what: string, bytes: number, most: number): string | undefined =>
+    bytes > most ? `${what} has ${bytes} bytes, at most ${most} are allowed` : undefined;
+  if (key.length > LIMITS.maxKeyBytes) return above('the key', key.length, LIMITS.maxKeyBytes);
+  if (value.of === undefined) return above('the value', value.value.length, LIMITS.maxValueBytes);
+  const largest = value.fields.reduce((most, field) => Math.max(most, fieldBytes(field)), 0);
+  return above('an element', largest, maxFieldBytes(key));
+}
+
+const asBuffer = (bytes: Uint8Array): Buffer =>
+  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
