@@ -440,6 +440,7 @@ export interface NewerRequest {
  *   CHECKSUM_MISMATCH  DATA_LOSS            not done     no
  *   CODEC_WORKER_LOST  UNAVAILABLE          not done     yes
  *   STORE_FULL         RESOURCE_EXHAUSTED   not done     no
+ *   DATA_OMITTED       DATA_LOSS            not done     no
  */
 export interface ErrorReply {
   /** The error code, from the first column above. */
