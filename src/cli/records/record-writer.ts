@@ -3,15 +3,15 @@
  * the import survives a failover. The client batches the requests of concurrent writes, and a string or a small
  * collection is one request.
  */
+import { presentLine } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
-import { LIMITS } from '../../base/limits.js';
 import type { DcacheClient } from '../../client/client.js';
 import { requestsOf, setHash } from '../../client/hashes.js';
-import { putCollection } from '../../redis/collections/put-collection.js';
 import { endOf } from '../../redis/exec/command.js';
 import type { Ask } from '../../service/ask.js';
 import { chunksOf } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
+import { shownName } from '../../store/databases.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { ALWAYS, FOREVER, type Lifetime } from '../../store/requests.js';
 import { pause } from '../../system/pause.js';
@@ -20,8 +20,6 @@ import type { KvRecord } from './record.js';
 /** An import fails when no write has succeeded for this many request timeouts. */
 const TIMEOUTS_WITHOUT_PROGRESS = 6;
 const RETRY_PAUSE_MS = 250;
-/** The longest key that leaves room for the suffix of a temporary key. */
-const MAX_STAGED_KEY_BYTES = LIMITS.maxKeyBytes - 64;
 
 /** Returns whether a failover can cause this error. */
 export function isTransient(error: unknown): error is DcacheError {
@@ -74,20 +72,23 @@ export class RecordWriter {
     return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
   }
 
-  /** A part of a hash or set is valid, but a part of a B-tree is not, so a large tree is built under a temporary key. */
-  private writeCollection(
+  /** A B-tree that lost pages while it was written would be unreadable, so it is checked, and deleted in that case. */
+  private async writeCollection(
     key: Buffer,
     of: Collection | undefined,
     fields: readonly Field[],
     lifetime: Lifetime,
-  ): Promise<unknown> {
+  ): Promise<void> {
+    await setHash(this.ask, key, fields, { lifetime, of });
     const isTree = of === 'list' || of === 'zset' || of === 'stream';
-    if (!isTree || key.length > MAX_STAGED_KEY_BYTES || fitsOneRequest(fields))
-      return setHash(this.ask, key, fields, { lifetime, of });
-    // The deletion of the temporary key must outlast the failover that interrupted its writes.
-    const ask: Ask = (request) =>
-      request.type === 'delete' ? this.retrying(() => this.ask(request)) : this.ask(request);
-    return putCollection(ask, key, { of, fields, lifetime }, []);
+    if (!isTree || fitsOneRequest(fields)) return;
+    const state = await this.ask({ type: 'inspect', key });
+    if (state.type !== 'inspect' || !state.found || (state.fieldCount ?? 0) >= fields.length) return;
+    await this.ask({ type: 'delete', key, condition: ALWAYS });
+    throw new DcacheError(
+      'STORE_FULL',
+      `${presentLine(shownName(key))} was evicted or changed while it was being written`,
+    );
   }
 
   private async retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
