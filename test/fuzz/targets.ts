@@ -3,6 +3,7 @@ import { CLUSTER_TARGETS } from './targets/cluster-formats.js';
 import { FOLDER_TARGETS } from './targets/data-folder.js';
 import { FRAME_TARGETS } from './targets/frame-formats.js';
 import { PROTOBUF_TARGETS } from './targets/protobuf.js';
+import { REDIS_FILE_TARGETS } from './targets/redis-files.js';
 import { REDIS_TARGETS } from './targets/redis.js';
 import { STORE_TARGETS } from './targets/store-formats.js';
 import { CLI_TARGETS, CONFIG_TARGETS } from './targets/texts.js';
@@ -17,6 +18,7 @@ export const TARGETS: readonly Target[] = [
   ...FOLDER_TARGETS,
   ...PROTOBUF_TARGETS,
   ...REDIS_TARGETS,
+  ...REDIS_FILE_TARGETS,
 ];
 
 /** As it is typed: without spaces. */

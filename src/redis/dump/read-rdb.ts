@@ -26,6 +26,8 @@ const FIELD_EXPIRY_AUX = 'dcache-field-expiry';
 const MAX_UNPACKED_BYTES = 2 ** 32 - 1;
 
 const OPCODE = {
+  /** An eviction statistic of Redis Enterprise. */
+  ramLru: 107,
   /** An unfinished slot import in Valkey, and a module's metadata for the next key in Redis. */
   slotImportOrKeyMetadata: 243,
   slotInfo: 244,
@@ -131,7 +133,8 @@ export class RdbReader {
       const entry = yield* this.readEntry(opcode);
       if (entry !== undefined) yield entry;
     }
-    if (Number(match[1] ?? match[2]) < FIRST_VERSION_WITH_CHECKSUM) return;
+    // AUX fields are newer than the checksum, so they reveal a damaged version number.
+    if (Number(match[1] ?? match[2]) < FIRST_VERSION_WITH_CHECKSUM && this.aux.size === 0) return;
     const computed = input.checksumSoFar();
     const stored = (yield* input.take(8)).readBigUInt64LE();
     if (stored !== 0n && stored !== computed)
@@ -156,6 +159,7 @@ export class RdbReader {
       case OPCODE.frequency:
         yield* input.skip(1);
         break;
+      case OPCODE.ramLru:
       case OPCODE.idle:
         yield* input.skipLengths(1);
         break;
