@@ -11,7 +11,12 @@ import { copyOf } from './codec.js';
 import { scanEntries, type ScanItem, type ScanOptions } from './scan.js';
 
 /** A scanned item. A collection has an empty value, and `of` gives its type, which defaults to a hash. */
-export type ItemOrHash = ScanItem<Buffer, Buffer> & { readonly fields?: readonly Field[]; readonly of?: Collection };
+export type ItemOrHash = ScanItem<Buffer, Buffer> & {
+  readonly fields?: readonly Field[];
+  readonly of?: Collection;
+  /** When the item was read, in ms since 1970. `ttlMs` counts from then. */
+  readonly readAtMs?: number;
+};
 
 /** Returns the size of the largest field, including its name, that can be written to a hash with this key. */
 export function maxFieldBytes(key: Uint8Array): number {
@@ -20,9 +25,10 @@ export function maxFieldBytes(key: Uint8Array): number {
 
 /** Works like `scan`, but includes hashes. */
 export async function* scanWithHashes(client: DcacheClient<Buffer>, options: ScanOptions): AsyncGenerator<ItemOrHash> {
-  for await (const entry of scanEntries(client['requester'], options, true, true)) {
+  let readAtMs = 0;
+  for await (const entry of scanEntries(client['requester'], options, true, true, () => (readAtMs = Date.now()))) {
     const { key, value, version, ttlMs, isHash, of } = entry;
-    const item = { key: copyOf(key), value: copyOf(value), version, ttlMs };
+    const item = { key: copyOf(key), value: copyOf(value), version, ttlMs, readAtMs };
     if (isHash !== true) {
       yield item;
       continue;

@@ -34,6 +34,7 @@ export async function* scanEntries(
   options: ScanOptions,
   withValues: boolean,
   withHashes = false,
+  onPage?: () => void,
 ): AsyncGenerator<ScanEntry, void, undefined> {
   const prefix = options.prefix === undefined || options.prefix === '' ? EMPTY_BYTES : encodeKey(options.prefix);
   const limit = options.pageSize ?? LIMITS.defaultScanPage;
@@ -41,6 +42,7 @@ export async function* scanEntries(
   do {
     const what = withHashes ? ({ withValues, withHashes, withFieldExpiry: true } as const) : { withValues };
     const page = await requester.execute({ type: 'scan', prefix, cursor, limit, ...what }, options);
+    onPage?.();
     yield* page.entries;
     cursor = page.cursor;
   } while (cursor.length > 0);

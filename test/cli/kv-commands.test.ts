@@ -29,6 +29,14 @@ async function dcache(args: readonly string[], input = ''): Promise<Result> {
   return { exitCode, out: stdout, err: stderr };
 }
 
+/** Returns the lines of `kv dump`, after checking and removing the marks of the first and the last. */
+async function dumpedLines(...prefix: string[]): Promise<string[]> {
+  const { out } = await dcache(['kv', 'dump', ...prefix]);
+  const trailer = `,"dumpKeys":${out.split('\n').length - 1}}\n`;
+  expect(out).toMatch(new RegExp(`^.*,"dump":2[^]*${trailer}$`));
+  return out.replace(',"dump":2', '').replace(trailer, '}').split('\n');
+}
+
 test('a value set is read, with what else there is to know', async () => {
   expect(await dcache(['kv', 'set', 'fruit', 'cherry', '--ttl', '1h'])).toMatchObject({ exitCode: 0, out: 'OK\n' });
   expect(await dcache(['kv', 'get', 'fruit'])).toMatchObject({ exitCode: 0, out: 'cherry', err: '' });
@@ -48,8 +56,8 @@ test('keys of all databases of Redis clients are dumped and loaded, each with it
   expect(load).toMatchObject({ exitCode: 0 });
   expect([await redis.ask('SELECT', '3'), await redis.ask('GET', 'fruit')]).toEqual(['+OK\r\n', '$6\r\ncherry\r\n']);
   redis.close();
-  expect((await dcache(['kv', 'dump'])).out.trimEnd().split('\n')).toEqual(lines);
-  expect((await dcache(['kv', 'dump', 'fr'])).out.trimEnd().split('\n')).toEqual(lines.slice(0, 2));
+  expect(await dumpedLines()).toEqual(lines);
+  expect(await dumpedLines('fr')).toEqual(lines.slice(0, 2));
   expect((await dcache(['kv', 'scan'])).out).toBe('fruit\n');
   const refused = await dcache(['kv', 'load', '-'], '{"key":"fruit","db":16,"value":"cherry"}\n');
   expect(refused).toMatchObject({ exitCode: 2, err: expect.stringContaining('databases are 0 to 15') as string });
@@ -68,13 +76,32 @@ test('sets, sorted sets and lists are dumped and loaded as what they are', async
   expect(await redis.ask('ZINCRBY', 'kinds:z', '1', 'a')).toBe('$3\r\n3.5\r\n');
   redis.close();
   const changed = [lines[0]?.replace('"b",', ''), lines[1], lines[2]?.replace('2.5', '3.5')];
-  expect((await dcache(['kv', 'dump', 'kinds:'])).out.trimEnd().split('\n').sort()).toEqual(changed);
+  expect((await dumpedLines('kinds:')).sort()).toEqual(changed);
 });
 
 test('the expiry times of hash fields are loaded and dumped', async () => {
   const record = { key: 'expiring:h', hash: { a: '1', b: '2' }, fieldExpiry: { [btoa('a')]: 4_102_444_800_000 } };
   expect(await dcache(['kv', 'load', '-'], `${JSON.stringify(record)}\n`)).toMatchObject({ exitCode: 0 });
-  expect(JSON.parse((await dcache(['kv', 'dump', 'expiring:'])).out)).toEqual(record);
+  expect(JSON.parse((await dcache(['kv', 'dump', 'expiring:'])).out)).toEqual({ ...record, dump: 2, dumpKeys: 1 });
+});
+
+test('a truncated dump fails unless that is allowed, and a filtered one only with --strict', async () => {
+  await dcache(['kv', 'mset', 'cut:1=a', 'cut:2=b', 'cut:3=c']);
+  const [first, second, last] = (await dcache(['kv', 'dump', 'cut:'])).out.split('\n');
+  const load = (lines: readonly unknown[], ...flags: string[]): Promise<Result> =>
+    dcache(['kv', 'load', ...flags, '-'], lines.join('\n'));
+  expect(await load([last, second, first], '--strict')).toMatchObject({ exitCode: 0, err: '' });
+  expect(await load([first, second])).toMatchObject({
+    exitCode: 6,
+    err: expect.stringContaining('stdin is truncated') as string,
+  });
+  expect(await load([first, second], '--allow', 'type,truncation')).toMatchObject({ exitCode: 0 });
+  expect(await load([first, last])).toMatchObject({ exitCode: 0, err: 'stdin has 2 of the 3 keys that were dumped\n' });
+  expect(await load([first, last], '--strict')).toMatchObject({ exitCode: 6 });
+});
+
+test('a Redis address is not silently taken as a prefix to dump', async () => {
+  expect(await dcache(['kv', 'dump', 'redis://127.0.0.1:6380'])).toMatchObject({ exitCode: 2, out: '' });
 });
 
 test('a condition that does not hold is exit code 1 and changes nothing', async () => {

@@ -38,7 +38,9 @@ async function dump(scene: ReleaseScene): Promise<Dump> {
   const entries = stdout
     .trimEnd()
     .split('\n')
-    .map((line) => JSON.parse(line) as Entry);
+    .map((line) => JSON.parse(line) as Entry & { readonly dump?: number; readonly dumpKeys?: number })
+    // These marks describe the file, not the key.
+    .map(({ dump: _first, dumpKeys: _last, ...entry }) => entry);
   return {
     atMs: Date.now(),
     entries: new Map(entries.map((entry) => [entry.key ?? `${entry.keyBase64}, bytes`, entry])),

@@ -13,7 +13,7 @@ export interface CommandOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
   /** What is piped in. */
-  readonly input?: string;
+  readonly input?: string | Buffer;
 }
 
 export interface CommandResult {

@@ -22,7 +22,7 @@ const OTHER_WORDS: ReadonlyMap<string, string> = new Map(
     'kv ttl': 'pttl',
     'kv exists': 'has',
     'kv dump': 'export',
-    'kv load': 'import restore copy migrate',
+    'kv load': 'import copy migrate',
     'cluster status': 'info stats state health ping nodes members ps top count size dbsize',
     'cluster status --watch': 'monitor watch',
     'cluster start': 'up serve server',

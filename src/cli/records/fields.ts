@@ -4,6 +4,7 @@
 import { presentValue } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Field } from '../../store/hashes/fields.js';
+import type { Omission } from '../redis-source/left-out.js';
 
 /** The file formats that can be specified. */
 export const FORMATS = ['jsonl', 'csv', 'yaml', 'env', 'properties'] as const;
@@ -94,8 +95,12 @@ export class NoText extends RecordProblem {
   }
 }
 
-/** Receives notes about content that was skipped in a file. */
-export type Tell = (note: string) => void;
+/**
+ * Receives notes about content that was skipped in a file.
+ * @param omission Makes the import fail unless this kind is allowed.
+ * @param isTolerated The omission matters only with --strict.
+ */
+export type Tell = (note: string, omission?: Omission, isTolerated?: boolean) => void;
 
 /** Creates an error that states the problem and its location in a record file. */
 export function malformed(file: string, line: number, problem: string): DcacheError {

@@ -1,5 +1,4 @@
 /** Recognises file formats that `kv load` cannot read, names them, and advises how to import their content. */
-import { basename, dirname, resolve } from 'node:path';
 import { DcacheError } from '../../base/errors.js';
 import { quoted } from '../../base/shell-words.js';
 import type { RecordFormat } from './fields.js';
@@ -23,19 +22,6 @@ const UNPACK = (command: string) => (file: string) =>
 const SAVE_AS_CSV = (): string => 'Save the sheet as "CSV UTF-8" and load that';
 
 const BINARY: readonly Form[] = [
-  {
-    begins: /^(?:REDIS|VALKEY)\d/,
-    name: 'a Redis snapshot (RDB)',
-    advice: (file) => {
-      const start = `redis-server --port 6399 --dir ${quoted(dirname(resolve(file)))} --dbfilename ${quoted(basename(file))}`;
-      return `Start a Redis with it: ${start}. Then import from that Redis: dcache kv load redis://127.0.0.1:6399`;
-    },
-  },
-  {
-    begins: /^\*\d+\r\n\$\d+\r\n/,
-    name: 'a Redis append-only file (AOF), or other commands in the Redis protocol',
-    advice: (file) => `Send it to the Redis port of a node: redis-cli -p 7501 --pipe${from(file)}`,
-  },
   { begins: '\x1f\x8b', name: 'compressed (gzip)', advice: UNPACK('gzip -dc') },
   { begins: '\x28\xb5\x2f\xfd', name: 'compressed (zstd)', advice: UNPACK('zstd -dc') },
   { begins: /^BZh\d/, name: 'compressed (bzip2)', advice: UNPACK('bzip2 -dc') },

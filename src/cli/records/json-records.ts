@@ -4,6 +4,7 @@ import { LeftOut } from '../redis-source/left-out.js';
 import { locate, malformed, NoText, type Tell } from './fields.js';
 import { quoting } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';
+import { TrailerCheck } from './trailer.js';
 
 export type Json = Readonly<Record<string, unknown>>;
 
@@ -37,6 +38,7 @@ export async function* recordsOf(
     unknown: new Set(),
     notes: new Set(),
   };
+  const trailer = new TrailerCheck();
   let isFirst = true;
   let only: JsonObject | undefined;
   for await (const object of objects) {
@@ -46,14 +48,16 @@ export async function* recordsOf(
       const wrong = only ?? object;
       throw malformed(name, wrong.line, withoutKey(name, wrong.json));
     } else {
-      const record = locate(name, line, () => quoting(text, () => recordOfObject(json, seen)));
+      const record = locate(name, line, () => quoting(text, () => recordOfObject(trailer.take(json), seen)));
       if (record !== undefined) yield record;
     }
     isFirst = false;
   }
   if (only !== undefined) yield* membersOf(name, only, tell);
-  if (seen.unknown.size > 0) tell(`fields that are not loaded: ${[...seen.unknown].join(', ')}`);
-  for (const note of [...seen.notes, ...seen.leftOut.lines()]) tell(note);
+  if (seen.unknown.size > 0) tell(`fields that are not loaded: ${[...seen.unknown].join(', ')}`, 'metadata', true);
+  for (const note of seen.notes) tell(note);
+  for (const note of seen.leftOut.lines()) tell(note, 'type');
+  trailer.end(name, tell);
 }
 
 function isRecord(json: Json): boolean {
@@ -115,7 +119,7 @@ const TYPES = new Set<unknown>(['string', 'hash', 'list', 'set', 'zset', 'stream
 function recordOfObject(json: Json, { leftOut, unknown, notes }: Seen): KvRecord | undefined {
   const { key, value, type, ttl, db } = json;
   if (TYPES.has(type) && key !== undefined && value !== undefined) {
-    const record = { key, ...(db === undefined ? { ttl } : { ttlSeconds: ttl }) };
+    const record = { key, ...(db === undefined ? { ttl } : { db, ttlSeconds: ttl }) };
     if (type === 'string') return recordOf({ ...record, value });
     if (type === 'hash') return recordOfJson({ ...record, hash: value }, unknown);
     leftOut.addType(String(type));

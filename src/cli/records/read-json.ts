@@ -68,8 +68,8 @@ export async function* readDocument(
   }
   const leftOut = new LeftOut('only strings are loaded from such a file');
   for await (const { line, json } of objects) yield* locate(name, line, () => [...recordsOfDatabase(json, leftOut)]);
-  tell(`${name} comes from rdb-tools, which omits TTLs: its keys will not expire`);
-  for (const note of leftOut.lines()) tell(note);
+  tell(`${name} comes from rdb-tools, which omits TTLs: its keys will not expire`, 'metadata', true);
+  for (const note of leftOut.lines()) tell(note, 'type');
 }
 
 async function* objectsOfDocument(name: string, pieces: AsyncIterable<string>): AsyncGenerator<JsonObject> {

@@ -1,5 +1,4 @@
 /** Streams the records of a file or stdin, of any size and in any of the common formats. */
-import { createReadStream } from 'node:fs';
 import { DcacheError } from '../../base/errors.js';
 import { fieldBytes } from '../../store/hashes/fields.js';
 import { locate, malformed, type RecordFormat, type Tell } from './fields.js';
@@ -43,16 +42,9 @@ export interface RecordSource {
   readonly tell?: Tell;
 }
 
-/** @param path A file, or - for stdin. If it cannot be opened, `readRecords` fails later. */
-export function openRecords(path: string, format: RecordFormat | undefined): RecordSource {
-  const byName = BY_NAME.find(([name]) => name.test(path))?.[1];
-  const stream = path === '-' ? process.stdin : bytesOf(path);
-  return { name: path === '-' ? 'stdin' : path, format: format ?? byName, stream };
-}
-
-/** Opens the file lazily on the first read, since no handler would receive an open error before that. */
-async function* bytesOf(path: string): AsyncGenerator<Uint8Array, void, undefined> {
-  for await (const chunk of createReadStream(path)) yield chunk as Uint8Array;
+/** Returns the format that a file's name implies, if any. */
+export function formatByName(path: string): RecordFormat | undefined {
+  return BY_NAME.find(([name]) => name.test(path))?.[1];
 }
 
 /**

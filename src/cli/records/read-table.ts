@@ -1,5 +1,6 @@
 /** Reads records from the rows of a table. */
 import type { Field } from '../../store/hashes/fields.js';
+import type { Omission } from '../redis-source/left-out.js';
 import { CsvReader, type Row } from './csv-reader.js';
 import { drawnRows } from './drawn-table.js';
 import { locate, RecordProblem, type Tell } from './fields.js';
@@ -14,7 +15,7 @@ export async function* readTable(
   tell: Tell,
 ): AsyncGenerator<KvRecord, void, undefined> {
   const ignored = header.names.filter((column, i) => header.columns[i] === undefined && column !== '');
-  if (ignored.length > 0) tell(`columns that are not loaded: ${ignored.join(', ')}`);
+  if (ignored.length > 0) tell(`columns that are not loaded: ${ignored.join(', ')}`, 'metadata', true);
   const doubts = new Doubts(header);
   const hashes = header.columns.includes('field') ? new Hashes() : undefined;
   for await (const row of rowsOf(name, header, pieces)) {
@@ -81,9 +82,10 @@ function isNull(cell: unknown): boolean {
 interface Doubt {
   readonly what: string;
   readonly advice?: string;
+  readonly omission?: Omission;
 }
 
-const NO_VALUE: Doubt = { what: 'rows without a value (NULL in a database export) were skipped' };
+const NO_VALUE: Doubt = { what: 'rows without a value (NULL in a database export) were skipped', omission: 'type' };
 const WORD_NULL: Doubt = { what: 'the value NULL was loaded as the literal text' };
 const BLANKS: Doubt = {
   what: 'whitespace around cells was kept',
@@ -119,8 +121,12 @@ class Doubts {
   }
 
   tell(tell: Tell): void {
-    for (const [{ what, advice = '' }, { count, line }] of this.found) {
-      tell(`${what} (${count === 1 ? `line ${line}` : `${count} rows, from line ${line} on`})${advice}`);
+    for (const [{ what, advice = '', omission }, { count, line }] of this.found) {
+      tell(
+        `${what} (${count === 1 ? `line ${line}` : `${count} rows, from line ${line} on`})${advice}`,
+        omission,
+        true,
+      );
     }
   }
 

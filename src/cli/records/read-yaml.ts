@@ -42,7 +42,7 @@ export async function* readYaml(
       });
     }
   }
-  if (unknown.size > 0) tell(`fields that are not loaded: ${[...unknown].join(', ')}`);
+  if (unknown.size > 0) tell(`fields that are not loaded: ${[...unknown].join(', ')}`, 'metadata', true);
 }
 
 /** Parses one part of the YAML text. Throws RecordProblem. */

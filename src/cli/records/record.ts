@@ -12,6 +12,7 @@ import { fieldBytes, type Field, hasExpiry } from '../../store/hashes/fields.js'
 import { MAX_48_BITS } from '../../store/segments/record.js';
 import { elementsOfJson, KINDS_WITH_ELEMENTS, presentCollection } from './collections.js';
 import { type FieldName, fieldOf, fieldsOfJson, isAboutTime, NoText, RecordProblem, TIME_FIELDS } from './fields.js';
+import { checkStoredStream, presentStream, streamOfJson } from './stream-json.js';
 
 export interface KvRecord {
   /** The key in the store's form, including its database marker. */
@@ -39,17 +40,21 @@ export type Fields = Partial<Record<FieldName, unknown>>;
 /**
  * Formats one line for `kv load`, as text if the bytes are UTF-8 and otherwise as base64. U+2028 and U+2029 are escaped
  * because some programs treat them as line breaks. Earlier releases read `ttlMs` and skip `endsAtMs`; they would refuse
- * a field whose name contains "expir".
+ * a field whose name contains "expir". They also need `streamBase64`, and would misread a field named `stream`.
+ * @param nowMs The time from which `ttlMs` counts.
+ * @param marks Further fields (trailer.ts).
  */
-export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, nowMs: number): string {
+export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, nowMs: number, marks?: object): string {
   const shown = fields === undefined ? presentValue(value) : presentCollection(fields, of);
   const database = databaseOf(key);
   const name = { ...presentKey(nameOf(key)), ...(database === 0 ? undefined : { db: database }) };
   const record = {
     ...name,
+    ...(of === 'stream' && fields && { streamJson: presentStream(fields) }),
     ...shown,
     ...fieldExpiryOf(fields),
     ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs }),
+    ...marks,
   };
   const line = JSON.stringify(record).replace(/[\u2028\u2029]/g, (end) => `\\u${end.charCodeAt(0).toString(16)}`);
   return `${line}\n`;
@@ -105,14 +110,14 @@ function collectionIn(json: Readonly<Record<string, unknown>>): {
   readonly found?: FoundCollection;
   readonly others: Readonly<Record<string, unknown>>;
 } {
-  for (const name of ['hash', 'stream', ...KINDS_WITH_ELEMENTS] as const) {
+  if ('stream' in json || 'streamJson' in json || 'streamBase64' in json) return streamIn(json);
+  for (const name of ['hash', ...KINDS_WITH_ELEMENTS] as const) {
     for (const [field, decode] of [
       [name, textBytes],
       [`${name}Base64`, base64Field],
     ] as const) {
       const { [field]: content, ...others } = json;
       if (content === undefined) continue;
-      if (name === 'stream') return { found: { fields: fieldsOfJson(field, content, decode), of: name }, others };
       if (name === 'hash') {
         const { fieldExpiry, ...rest } = others;
         return { found: { fields: withFieldExpiry(fieldsOfJson(field, content, decode), fieldExpiry) }, others: rest };
@@ -121,6 +126,31 @@ function collectionIn(json: Readonly<Record<string, unknown>>): {
     }
   }
   return { others: json };
+}
+
+/** The readable form takes precedence, since it is the one that a user may have edited. */
+function streamIn({
+  stream,
+  streamJson,
+  streamBase64,
+  ...others
+}: Readonly<Record<string, unknown>>): ReturnType<typeof collectionIn> {
+  if (stream !== undefined && streamJson !== undefined) throw new RecordProblem('it has stream and streamJson');
+  const stored = streamBase64 === undefined ? undefined : fieldsOfJson('streamBase64', streamBase64, base64Field);
+  const indexesGroups = stored !== undefined && checkStoredStream(stored);
+  const readable = stream ?? streamJson;
+  const fields =
+    readable === undefined && stored !== undefined
+      ? stored
+      : streamOfJson(readable, { text: textBytes, base64: base64Field }, indexesGroups);
+  return { found: { fields, of: 'stream' }, others };
+}
+
+/** Converts an expiry time in the future to a TTL, for nodes of release 0.1.0, which ignore absolute times. */
+export function withRelativeExpiry(record: KvRecord): KvRecord {
+  const { endsAtMs = 0, ...rest } = record;
+  const ttlMs = Math.min(endsAtMs - Date.now(), LIMITS.maxTtlMs);
+  return ttlMs < 1 ? record : { ...rest, ttlMs };
 }
 
 /** Returns the record as a hash with these fields. Throws RecordProblem. */

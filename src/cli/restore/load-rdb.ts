@@ -11,7 +11,7 @@ import { type Field, fieldBytes, hasExpiry } from '../../store/hashes/fields.js'
 import { type Connection, withClient } from '../base-command.js';
 import { Replayer } from '../migrate/replayer.js';
 import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
-import type { KvRecord, RecordBatch } from '../records/record.js';
+import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
 import { setRecords } from '../records/set-records.js';
 import { counted, type LeftOut } from '../redis-source/left-out.js';
 import { fetchReport } from '../report-source.js';
@@ -76,7 +76,8 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
       if (record === undefined) continue;
       const { key, value, fields = [] } = record;
       bytes += fields.reduce((sum, field) => sum + fieldBytes(field), key.length + value.length);
-      if (records.push(record) < BATCH_RECORDS && bytes < BATCH_BYTES) continue;
+      records.push(features.extendedRequests ? record : withRelativeExpiry(record));
+      if (records.length < BATCH_RECORDS && bytes < BATCH_BYTES) continue;
       yield { records, position: reader.offset };
       [records, bytes] = [[], 0];
     }

@@ -143,12 +143,6 @@ test.each<[what: string, name: string, content: string, message: string]>([
   ['a list of pairs', 'a.json', '[["fruit","cherry"],["nut","almond"]]', "jq -c '.[] | {key: .[0], value: .[1]}'"],
   ['JSON with comments', 'a.jsonl', '// fruit\n{"key":"fruit","value":"cherry"}', 'is JSON with comments'],
   [
-    'commands in the Redis protocol',
-    'a.resp',
-    '*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n',
-    'redis-cli -p 7501 --pipe < a.resp',
-  ],
-  [
     'YAML without its name',
     'stdin',
     'fruit: cherry\nnut: almond\n',

@@ -1,8 +1,9 @@
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import type { RecordFormat } from '../../../src/cli/records/fields.js';
-import { readRecords, openRecords } from '../../../src/cli/records/read-records.js';
+import { readRecords } from '../../../src/cli/records/read-records.js';
 import { writeJsonLine, type KvRecord } from '../../../src/cli/records/record.js';
+import { openInput } from '../../../src/cli/restore/redis-files.js';
 import { read, shownRecord } from './read.js';
 
 const recordsOf = async (format: RecordFormat, text: string): Promise<readonly KvRecord[]> =>
@@ -38,7 +39,6 @@ test('sets and lists are lists, and sorted sets are objects with scores', async 
     '{"key":"s","set":["a","b"]}',
     '{"key":"l","list":["a","b","a"]}',
     '{"key":"z","zset":{"b":"-inf","a":"1.5"}}',
-    '{"key":"s","streamBase64":{"cw==":"AAE="}}',
     '{"key":"bytes","listBase64":["/w==","YQ=="]}',
   ];
   const { records } = await read(lines.join('\n'));
@@ -180,8 +180,6 @@ test('the JSON of rdb-tools is read, and that it has no times to live is told', 
 });
 
 test.each([
-  ['REDIS0010\xfa\tredis-ver\x067.0.15', 'file is a Redis snapshot (RDB)'],
-  ['*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n', 'a Redis append-only file (AOF)'],
   ['\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\x03', 'compressed (gzip)'],
   ['PK\x03\x04\x14\x00\x06\x00\x08\x00\x00\x00', 'a spreadsheet (xlsx, ods)'],
   ['key=fruit exp=-1 la=1797772774 cas=2 fetch=no cls=1 size=66\n', 'a list of keys as memcached writes it'],
@@ -240,11 +238,8 @@ test.each<[RecordFormat, string, string]>([
   });
 });
 
-test.each<RecordFormat>(['jsonl', 'csv'])('a %s file that is not there is named', async (format) => {
-  const source = openRecords('/nowhere/fruit', format);
-  // Nobody listens for a while, as while a command gets ready.
-  await new Promise((resolve) => setImmediate(resolve));
-  await expect(readRecords(source).next()).rejects.toMatchObject({
+test('a file that is not there is named', async () => {
+  await expect(openInput('/nowhere/fruit')).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
     message: expect.stringContaining('/nowhere/fruit cannot be read') as string,
   });

@@ -1,7 +1,7 @@
 /** Reads record files as `kv load` does. */
 import { Readable } from 'node:stream';
 import type { RecordFormat } from '../../../src/cli/records/fields.js';
-import { openRecords, readRecords } from '../../../src/cli/records/read-records.js';
+import { formatByName, readRecords } from '../../../src/cli/records/read-records.js';
 import type { KvRecord } from '../../../src/cli/records/record.js';
 
 interface Read {
@@ -21,7 +21,8 @@ export async function read(
   const records: KvRecord[] = [];
   const notes: string[] = [];
   const source = {
-    ...openRecords(name, format),
+    name: name === '-' ? 'stdin' : name,
+    format: format ?? formatByName(name),
     encoding,
     stream: Readable.from(pieces),
     tell: (note: string) => notes.push(note),

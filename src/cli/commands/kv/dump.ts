@@ -9,6 +9,7 @@ import { OutputFile } from '../../output/output-file.js';
 import { isStdoutClosed, writeStdout } from '../../output/output.js';
 import { startProgress } from '../../output/progress.js';
 import { writeJsonLine } from '../../records/record.js';
+import { dumpMarks } from '../../records/trailer.js';
 
 /** Buffered lines are written once they reach this many characters. */
 const WRITE_CHARACTERS = 64 * 1024;
@@ -18,7 +19,7 @@ export default class KvDump extends BaseCommand {
   static override description =
     '`kv load` imports the output. Keys in the Redis databases 1 to 15 are included, with a `db` field. The ' +
     'dump is not a point-in-time snapshot: a key that is written or deleted during the dump may or may not ' +
-    'be included.';
+    'be included. The first and last records are marked, so that `kv load` detects a truncated dump.';
   static override examples = [
     '<%= config.bin %> kv dump > all.jsonl',
     '<%= config.bin %> kv dump user: --output users.jsonl',
@@ -54,6 +55,13 @@ export default class KvDump extends BaseCommand {
           progress.stop();
         }
       });
+      // Keys may begin like a URL, so only an empty result shows that the prefix was meant as a destination.
+      if (dumped === 0 && /^(?:redis|valkey)s?:\/\//i.test(args.prefix ?? '')) {
+        throw new DcacheError(
+          'INVALID_ARGUMENT',
+          'the argument is a key prefix, and no key has it; to export to a Redis, use dcache migrate --to',
+        );
+      }
       file?.commit();
       if (file?.isStdout === false) this.log(`${dumped} ${dumped === 1 ? 'key' : 'keys'} written to ${flags.output}`);
       const hint = patternHint(args.prefix);
@@ -77,15 +85,20 @@ async function dump(
   const write = (text: string): Promise<void> | void => (file === undefined ? writeStdout(text) : file.write(text));
   let count = 0;
   let lines = '';
+  // An item is held back until it is known whether it is the last.
+  let held: ItemOrHash | undefined;
+  const heldLine = (isLast: boolean): string =>
+    held === undefined ? '' : writeJsonLine(held, held.readAtMs ?? Date.now(), dumpMarks(count, isLast));
   for await (const item of items) {
-    lines += writeJsonLine(item, Date.now());
+    lines += heldLine(false);
+    held = item;
     count++;
     if (lines.length < WRITE_CHARACTERS) continue;
     await write(lines);
     lines = '';
-    if (file === undefined && isStdoutClosed()) break;
+    if (file === undefined && isStdoutClosed()) return count;
     onProgress(count);
   }
-  await write(lines);
+  await write(lines + heldLine(true));
   return count;
 }

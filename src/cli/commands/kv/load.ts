@@ -1,19 +1,22 @@
 import { Args, Flags } from '@oclif/core';
-import { stat } from 'node:fs/promises';
-import { DcacheError, reasonOf } from '../../../base/errors.js';
+import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand, connectionFlags, parseDuration, withClient, type Connection } from '../../base-command.js';
+import { allowFlag } from '../../flags/allow-flag.js';
 import { ttlFlag, ttlOf } from '../../flags/kv-flags.js';
 import { encodingNamed } from '../../../node/text-encoding.js';
 import { startProgress } from '../../output/progress.js';
-import type { RecordBatch } from '../../records/record.js';
-import { featuresOf } from '../../../compat/features.js';
+import { type RecordBatch, withRelativeExpiry } from '../../records/record.js';
+import { type Features, featuresOf } from '../../../compat/features.js';
 import { databaseOf } from '../../../store/databases.js';
-import { openRecords, readBatches } from '../../records/read-records.js';
+import { formatByName, readBatches } from '../../records/read-records.js';
 import { FORMATS, type RecordFormat, type Tell } from '../../records/fields.js';
 import { setRecords } from '../../records/set-records.js';
 import { isUrl, parseRedisAddress, type RedisAddress } from '../../redis-source/address.js';
+import { counted, LeftOut } from '../../redis-source/left-out.js';
 import { RedisSource } from '../../redis-source/redis-source.js';
 import { fetchReport } from '../../report-source.js';
+import { type Input, type InputFile, openInput, sizeOf } from '../../restore/redis-files.js';
+import { type Restored, restoreFiles } from '../../restore/restore-files.js';
 
 export default class KvLoad extends BaseCommand {
   static override summary = 'Import keys from files or from a running Redis';
@@ -25,13 +28,16 @@ export default class KvLoad extends BaseCommand {
     'key,value or key,value,ttlMs, separated by commas, semicolons, tabs or bars. YAML, .env and .properties ' +
     'files are recognized by their names. UTF-8 and UTF-16 are detected; other encodings need --encoding. If ' +
     'a key occurs several times, the last value wins. A malformed line stops the import; the lines before it ' +
-    'are loaded.\n\nRedis exports must be JSON from redis-dump or rdb-tools, and memcached exports must come ' +
+    'are loaded.\n\nRDB and AOF files and AOF directories are loaded as by `restore --merge`. Other ' +
+    'Redis exports must be JSON from redis-dump or rdb-tools, and memcached exports must come ' +
     'from memcached-tool.\n\nFrom a Redis, a Valkey, a whole Redis Cluster or the Redis port of another ' +
     'dcache, all keys except module types are copied, each into its database and with its remaining TTL: ' +
     'redis://[[user]:password@]host[:port][/database], or rediss:// for TLS. With a database number, only ' +
     'that database is copied, into database 0. The password can also be in REDISCLI_AUTH, which keeps it out ' +
     'of the process list. Other types are counted and skipped. The source keeps serving; writes during the ' +
-    'import may or may not be copied.';
+    'import may or may not be copied.\n\nIf data is left out or changed, or a dump is truncated, the exit code is 6 ' +
+    'unless --allow names the kind. Module types, keys over a limit, NULL values and unknown columns are ' +
+    'only reported, unless --strict is given.';
   static override examples = [
     '<%= config.bin %> kv load fruit.jsonl',
     '<%= config.bin %> kv load fruit.csv nuts.csv --ttl 1h',
@@ -55,6 +61,8 @@ export default class KvLoad extends BaseCommand {
       env: 'DCACHE_ENCODING',
       helpValue: 'NAME',
     }),
+    strict: Flags.boolean({ description: 'fail for every omission that --allow does not name' }),
+    ...allowFlag,
   };
 
   async run(): Promise<object> {
@@ -62,25 +70,50 @@ export default class KvLoad extends BaseCommand {
     const sources = argv.map(String);
     const ttlMs = ttlOf(flags);
     const notes: string[] = [];
-    const load = async (batches: AsyncIterable<RecordBatch>, total: number | undefined): Promise<object> => {
-      const startedAtMs = performance.now();
-      const progress = await startProgress(total, !this.jsonEnabled());
-      const known = knownDatabases(batches, flags);
-      const { loaded, expired } = await withClient(flags, (client) => setRecords(client, known, ttlMs, progress));
-      if (expired > 0)
-        notes.push(`${expired} ${expired === 1 ? 'key has' : 'keys have'} expired since the dump: skipped`);
-      const seconds = (performance.now() - startedAtMs) / 1000;
-      this.log(`${loaded} ${loaded === 1 ? 'key' : 'keys'} set in ${seconds.toFixed(1)} s`);
-      for (const note of notes) this.logToStderr(note);
-      return { loaded, seconds, ...(notes.length > 0 ? { notes } : undefined) };
+    const startedAtMs = performance.now();
+    const showsProgress = !this.jsonEnabled();
+    const sum: Restored = { loaded: 0, expired: 0, commands: 0 };
+    const add = ({ loaded = 0, expired = 0, commands = 0 }: Partial<Restored>): void => {
+      sum.loaded += loaded;
+      sum.expired += expired;
+      sum.commands += commands;
+    };
+    const load = async (batches: AsyncIterable<RecordBatch>, total: number | undefined): Promise<void> => {
+      const progress = await startProgress(total, showsProgress);
+      add(await withClient(flags, (client) => setRecords(client, supported(batches, flags), ttlMs, progress)));
+    };
+    const finish = (leftOut: LeftOut, isOfRedis: boolean): object => {
+      const result = this.report(sum, (performance.now() - startedAtMs) / 1000, notes);
+      for (const line of leftOut.lines()) this.log(line);
+      leftOut.check(flags.allow, !flags.strict, result);
+      return isOfRedis ? { ...result, ...leftOut.toJSON() } : result;
     };
     const url = sources.find(isUrl);
     if (url === undefined) {
       const encoding = flags.encoding === undefined ? undefined : checkEncoding(flags.encoding);
-      const files = await Promise.all(sources.map(async (path) => ({ path, size: await sizeOf(path) })));
-      const total = files.reduce((sum, { size }) => sum + (size ?? NaN), 0);
-      const batches = batchesOf(files, { format: flags.format, encoding }, (note) => notes.push(note));
-      return load(batches, Number.isNaN(total) ? undefined : total);
+      const inputs: Input[] = [];
+      for (const path of sources) inputs.push(await openInput(path));
+      const leftOut = new LeftOut();
+      const tell: Tell = (note, omission, isTolerated = false) => {
+        notes.push(note);
+        if (omission !== undefined) leftOut.mark(omission, isTolerated);
+      };
+      const options = {
+        connection: flags,
+        mode: 'merge',
+        leftOut,
+        allowed: flags.allow,
+        ttlMs,
+        showsProgress,
+      } as const;
+      for (const input of joinTextFiles(inputs)) {
+        if (input.isOfRedis) add(await restoreFiles(input, options));
+        else await load(batchesOf(input.files, { format: flags.format, encoding }, tell), sizeOf(input.files));
+      }
+      return finish(
+        leftOut,
+        inputs.some(({ isOfRedis }) => isOfRedis),
+      );
     }
     if (sources.length > 1)
       throw new DcacheError('INVALID_ARGUMENT', 'a running Redis must be the only source; remove the other arguments');
@@ -88,32 +121,45 @@ export default class KvLoad extends BaseCommand {
     const address = parseRedisAddress(url, process.env.REDISCLI_AUTH);
     const source = await openOther(address, flags);
     try {
-      const result = await load(source.batches(), await source.count());
-      for (const line of source.leftOut.lines()) this.log(line);
-      return { ...result, ...source.leftOut.toJSON() };
+      await load(source.batches(), await source.count());
+      return finish(source.leftOut, true);
     } finally {
       source.close();
     }
   }
+
+  private report({ loaded, expired, commands }: Restored, seconds: number, fileNotes: readonly string[]): object {
+    const notes = [...fileNotes];
+    if (expired > 0) notes.push(`${counted(expired, 'key has', 'keys have')} expired since the dump: skipped`);
+    const replayed = commands === 0 ? '' : ` and ${counted(commands, 'command', 'commands')} replayed`;
+    this.log(`${counted(loaded, 'key', 'keys')} set${replayed} in ${seconds.toFixed(1)} s`);
+    for (const note of notes) this.logToStderr(note);
+    return { loaded, seconds, ...(commands > 0 && { commands }), ...(notes.length > 0 && { notes }) };
+  }
 }
 
-interface LoadedFile {
-  readonly path: string;
-  /** Undefined for stdin. */
-  readonly size: number | undefined;
+/** Joins adjacent text files, so that they share a progress bar and a count of keys. */
+function joinTextFiles(inputs: readonly Input[]): readonly Input[] {
+  const joined: Input[] = [];
+  for (const input of inputs) {
+    const previous = !input.isOfRedis && joined.at(-1)?.isOfRedis === false ? joined.pop() : undefined;
+    joined.push({ ...input, files: [...(previous?.files ?? []), ...input.files] });
+  }
+  return joined;
 }
 
 /** Reads the files in sequence and yields their records in batches. */
 async function* batchesOf(
-  files: readonly LoadedFile[],
+  files: readonly InputFile[],
   how: { readonly format: RecordFormat | undefined; readonly encoding: string | undefined },
   tell: Tell,
 ): AsyncGenerator<RecordBatch, void, undefined> {
   let before = 0;
-  for (const { path, size = 0 } of files) {
-    const source = openRecords(path, how.format);
-    const inFile = (note: string): void =>
-      tell(files.length === 1 || note.startsWith(source.name) ? note : `${source.name}: ${note}`);
+  for (const file of files) {
+    const { name, size = 0 } = file;
+    const source = { name, format: how.format ?? formatByName(name), stream: file.open() };
+    const inFile: Tell = (note, ...omission) =>
+      tell(files.length === 1 || note.startsWith(name) ? note : `${name}: ${note}`, ...omission);
     for await (const { records, position } of readBatches({ ...source, encoding: how.encoding, tell: inFile })) {
       yield { records, position: before + position };
     }
@@ -122,17 +168,18 @@ async function* batchesOf(
 }
 
 /**
- * Passes batches through, but rejects with INVALID_ARGUMENT before any key is set in a database that some nodes do not
- * support.
+ * Adapts batches to the cluster version. Rejects with INVALID_ARGUMENT before any key is set in a database that some
+ * nodes do not support.
  */
-async function* knownDatabases(batches: AsyncIterable<RecordBatch>, flags: Connection): AsyncGenerator<RecordBatch> {
-  let isKnown = false;
-  for await (const batch of batches) {
-    if (!isKnown && batch.records.some(({ key }) => databaseOf(key) > 0)) {
-      isKnown = featuresOf((await fetchReport(flags)).clusterVersion).databases;
-      if (!isKnown) throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${NOT_YET}`);
-    }
-    yield batch;
+async function* supported(batches: AsyncIterable<RecordBatch>, flags: Connection): AsyncGenerator<RecordBatch> {
+  let features: Features | undefined;
+  for await (const { records, position } of batches) {
+    const hasDatabases = records.some(({ key }) => databaseOf(key) > 0);
+    if (hasDatabases || records.some(({ endsAtMs }) => endsAtMs !== undefined))
+      features ??= featuresOf((await fetchReport(flags)).clusterVersion);
+    if (hasDatabases && features?.databases === false)
+      throw new DcacheError('INVALID_ARGUMENT', `there are keys in databases other than 0: ${NOT_YET}`);
+    yield { records: features?.extendedRequests === false ? records.map(withRelativeExpiry) : records, position };
   }
 }
 
@@ -166,20 +213,4 @@ function checkEncoding(name: string): string {
     'INVALID_ARGUMENT',
     `--encoding is "${name}"; it must be one like windows-1252, latin1 or utf-16le`,
   );
-}
-
-/**
- * Returns the file size in bytes, or undefined for stdin. Throws INVALID_ARGUMENT for a missing file, before any other
- * file is loaded.
- */
-async function sizeOf(path: string): Promise<number | undefined> {
-  if (path === '-') return undefined;
-  try {
-    return (await stat(path)).size;
-  } catch (error) {
-    const problem = /:\d+$/.test(path)
-      ? 'there is no such file; write a Redis address as redis://host:port'
-      : `${path} cannot be read: ${reasonOf(error)}`;
-    throw new DcacheError('INVALID_ARGUMENT', problem, { cause: error });
-  }
 }

@@ -1,0 +1,75 @@
+import { Args, Flags } from '@oclif/core';
+import { DcacheError } from '../../base/errors.js';
+import { BaseCommand, connectionFlags } from '../base-command.js';
+import { allowFlag } from '../flags/allow-flag.js';
+import { isUrl } from '../redis-source/address.js';
+import { counted, LeftOut } from '../redis-source/left-out.js';
+import { openInput } from '../restore/redis-files.js';
+import { restoreFiles } from '../restore/restore-files.js';
+
+export default class Restore extends BaseCommand {
+  static override summary = 'Restore a backup, or an RDB or AOF file of Redis';
+  static override description =
+    'Loads all databases, expiry times and function libraries. A truncated or damaged file is refused before ' +
+    'anything is written; stdin and pipes are checked while they are loaded. A cluster that has keys needs ' +
+    '--merge or --replace. Whatever is left out or changed is counted and named, and the exit code is then 6 ' +
+    'unless --allow names its kind.';
+  static override examples = [
+    '<%= config.bin %> restore dump.rdb',
+    '<%= config.bin %> restore /var/lib/redis/appendonlydir --replace',
+    'gzip -dc nightly.rdb.gz | <%= config.bin %> restore - --merge',
+  ];
+  static override args = {
+    file: Args.string({
+      description: 'an RDB or AOF file, an AOF directory or manifest, or - for stdin',
+      required: true,
+    }),
+  };
+  static override flags = {
+    ...connectionFlags,
+    merge: Flags.boolean({
+      description: "keep the cluster's keys, except those that the file names",
+      exclusive: ['replace'],
+    }),
+    replace: Flags.boolean({ description: 'delete all keys in all databases first' }),
+    ...allowFlag,
+  };
+
+  async run(): Promise<object> {
+    const { args, flags } = await this.parse(Restore);
+    if (isUrl(args.file))
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        'restore reads a file or stdin; dcache migrate --from copies a running Redis',
+      );
+    const input = await openInput(args.file);
+    if (input.files[0]?.head === '' && !input.isOfRedis)
+      throw new DcacheError('DATA_CORRUPT', `${input.name} is empty`);
+    if (!input.isOfRedis) {
+      throw new DcacheError(
+        'INVALID_ARGUMENT',
+        `${input.name} is not an RDB or AOF file. Decompress it if it is compressed; dcache kv load reads JSON lines and tables`,
+      );
+    }
+    const startedAtMs = performance.now();
+    const leftOut = new LeftOut();
+    const mode = flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty';
+    const showsProgress = !this.jsonEnabled();
+    const restored = await restoreFiles(input, {
+      connection: flags,
+      mode,
+      leftOut,
+      allowed: flags.allow,
+      showsProgress,
+    });
+    const { loaded, expired, commands } = restored;
+    const seconds = (performance.now() - startedAtMs) / 1000;
+    const replayed = commands === 0 ? '' : ` and ${counted(commands, 'command', 'commands')} replayed`;
+    this.log(`${counted(loaded, 'key', 'keys')} restored${replayed} in ${seconds.toFixed(1)} s`);
+    if (expired > 0) this.logToStderr(`${counted(expired, 'key has', 'keys have')} expired since the backup: skipped`);
+    for (const line of leftOut.lines()) this.logToStderr(line);
+    const result = { ...restored, seconds, ...leftOut.toJSON() };
+    leftOut.check(flags.allow, false, result);
+    return result;
+  }
+}

@@ -1,0 +1,42 @@
+/**
+ * Reveals a truncated `kv dump`. Its first record has `"dump": 2`, and its last has `"dumpKeys": N`. They are fields,
+ * because existing programs expect a key in every line. The check ignores their order, so that dumps can be sorted and
+ * concatenated.
+ */
+import type { Tell } from './fields.js';
+
+const DUMP_FORMAT = 2;
+
+type Json = Readonly<Record<string, unknown>>;
+
+/** @param count The number of records up to and including this one. */
+export function dumpMarks(count: number, isLast: boolean): Json {
+  return { ...(count === 1 && { dump: DUMP_FORMAT }), ...(isLast && { dumpKeys: count }) };
+}
+
+export class TrailerCheck {
+  private unfinished = 0;
+  private announced = 0;
+  private records = 0;
+
+  /** Counts a record, and returns it without the marks. */
+  take(json: Json): Json {
+    this.records++;
+    if (json.dump !== DUMP_FORMAT && typeof json.dumpKeys !== 'number') return json;
+    const { dump, dumpKeys, ...record } = json;
+    if (dump === DUMP_FORMAT) this.unfinished++;
+    if (typeof dumpKeys === 'number') {
+      this.unfinished--;
+      this.announced += dumpKeys;
+    }
+    return record;
+  }
+
+  end(name: string, tell: Tell): void {
+    const { unfinished, announced, records } = this;
+    if (unfinished > 0) tell(`${name} is truncated: the last record of the dump is missing`, 'truncation');
+    // Lines were removed from a finished dump, which is how users filter one.
+    else if (records < announced)
+      tell(`${name} has ${records} of the ${announced} keys that were dumped`, 'truncation', true);
+  }
+}

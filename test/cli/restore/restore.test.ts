@@ -1,0 +1,183 @@
+/** Restores files, some of which real servers write, into one cluster. A server that is not installed is skipped. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { startRedisServers } from '../../../src/bench/rivals/redis.js';
+import { NEWER_SERVERS } from '../../redis-clients/newer-servers.js';
+import { ENTRIES, rdbOf } from '../../redis/dump/rdb-samples.js';
+import { commandHere, type CommandResult } from '../../support/command-here.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
+import { request } from '../../support/redis-socket.js';
+
+const LATER_MS = Date.now() + 3_600_000;
+const SOON = { timeout: 20_000, interval: 10 };
+
+let cluster: ProcessCluster;
+let target: Redis;
+
+beforeAll(async () => {
+  cluster = await ProcessCluster.start({ mode: 'ecc', nodes: 3 });
+  target = new Redis(`redis://${cluster.planOf('n1').redis}`);
+});
+
+beforeEach(() => target.flushall());
+
+afterAll(async () => {
+  target.disconnect();
+  await cluster.stop();
+});
+
+const dcache = (args: readonly string[], input: string | Buffer = ''): Promise<CommandResult> =>
+  commandHere(args, { env: { DCACHE_ENDPOINTS: cluster.endpoints.join(',') }, input });
+
+async function expectExit(exitCode: number, args: readonly string[], input?: string | Buffer): Promise<string> {
+  const result = await dcache(args, input);
+  expect(result.exitCode, result.stderr).toBe(exitCode);
+  return result.stdout + result.stderr;
+}
+
+function fileOf(content: Buffer): string {
+  const path = join(cluster.folder, 'input');
+  writeFileSync(path, content);
+  return path;
+}
+
+const aofOf = (...lines: string[]): Buffer => Buffer.concat(lines.map((line) => request(...line.split(' '))));
+
+async function run(redis: Redis, lines: readonly string[]): Promise<unknown[]> {
+  const replies: unknown[] = [];
+  for (const [name = '', ...args] of lines.map((line) => line.split(' '))) replies.push(await redis.call(name, args));
+  return replies;
+}
+
+const MANY = Array.from({ length: 700 }, (_, i) => `${i} m${i}`).join(' ');
+const WRITES = [
+  `set text ${'ab'.repeat(100)} pxat ${LATER_MS}`,
+  'rpush list a 1 b',
+  'sadd set 1 2',
+  `hset hash ${MANY}`,
+  'hset small a 1 b 2',
+  `zadd zset ${MANY}`,
+  `pexpireat zset ${LATER_MS}`,
+  'xadd stream 1-1 a b',
+  'xadd stream 2-1 c d',
+  'xgroup create stream g 0',
+  'xreadgroup group g c count 1 streams stream >',
+  'select 9',
+  'set n 5',
+  'select 0',
+];
+const READS = [
+  'dbsize',
+  'get text',
+  'pexpiretime text',
+  'lrange list 0 -1',
+  'smismember set 1 2 3',
+  'hlen hash',
+  'hget hash 699',
+  'zrange zset 0 -1 withscores',
+  'pexpiretime zset',
+  'xrange stream - +',
+  'xpending stream g',
+  'fcall one 0',
+  'select 9',
+  'get n',
+  'select 0',
+];
+
+const redis7 = spawnSync('redis-server', ['--version']).status === 0 ? 'redis-server' : undefined;
+
+for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
+  test.skipIf(program === undefined)(`the RDB file and the AOF of ${name} are restored`, async () => {
+    const flags = ['--appendonly', 'yes', '--appendfsync', 'always', '--aof-timestamp-enabled', 'yes'];
+    const server = await startRedisServers(0, new AbortController().signal, undefined, flags, program);
+    const source = new Redis(`redis://127.0.0.1:${server.ports[0]}`);
+    onTestFinished(async () => {
+      source.disconnect();
+      await server.stop();
+    });
+    const expiring = name === 'redis7' ? [] : ['hash fields 1 7', 'small fields 1 a'];
+    const reads = [...READS, ...expiring.map((each) => `hpexpiretime ${each}`)];
+    await run(source, [...WRITES, ...expiring.map((each) => `hpexpireat ${each.replace(' ', ` ${LATER_MS} `)}`)]);
+    await source.function('LOAD', `#!lua name=lib\nredis.register_function('one', function() return '${name}' end)`);
+    await source.bgrewriteaof();
+    await expect.poll(() => source.info('persistence'), SOON).toContain('aof_rewrite_in_progress:0');
+    await run(source, ['rpush list c', 'srem set 1', 'select 9', 'incr n', 'select 0', 'save']);
+    const [, directory = ''] = (await source.call('config', 'get', 'dir')) as string[];
+    const [rdb, aof] = [join(directory, 'dump.rdb'), join(directory, 'appendonlydir')];
+    const backup = join(directory, 'backup.rdb');
+    const expected = await run(source, reads);
+
+    for (const args of [
+      ['restore', rdb],
+      ['restore', '-', '--replace'],
+      ['restore', aof, '--replace'],
+      ['kv', 'load', aof],
+      ['backup', backup],
+      ['restore', backup, '--replace'],
+    ]) {
+      await expectExit(0, args, readFileSync(rdb));
+      expect(await run(target, reads), args.join(' ')).toEqual(expected);
+    }
+    expect(await expectExit(2, ['kv', 'load', join(aof, 'appendonly.aof.2.base.rdb')])).toContain('only one part');
+  });
+}
+
+test('existing keys need a flag, and survive a damaged file', async () => {
+  const rdb = rdbOf([ENTRIES.zset]);
+  await target.set('old', '1');
+  expect(await expectExit(2, ['restore', fileOf(rdb)])).toContain('--merge');
+  expect(await expectExit(6, ['restore', fileOf(rdb.subarray(0, -1)), '--replace'])).toContain('truncated');
+  await expectExit(6, ['restore', fileOf(Buffer.concat([rdb, rdb])), '--replace']);
+  await expectExit(6, ['restore', '-', '--replace']);
+  expect(await target.keys('*')).toEqual(['old']);
+  await expectExit(0, ['restore', '-', '--merge'], Buffer.concat([rdb, Buffer.alloc(40, 'e')]));
+  expect(await target.dbsize()).toBe(2);
+  await expectExit(0, ['restore', fileOf(rdb), '--replace']);
+  expect(await target.keys('*')).toEqual(['z']);
+});
+
+test('omissions are named, and fail unless they are allowed', async () => {
+  const expired = `\xfc\x01${'\0'.repeat(7)}${ENTRIES.zipmap}`;
+  const file = fileOf(rdbOf([ENTRIES.module, ENTRIES.zset, expired, '\xfe\x10', ENTRIES.zset]));
+  expect(JSON.parse(await expectExit(6, ['restore', file, '--json']))).toMatchObject({
+    loaded: 1,
+    expired: 1,
+    omissions: [
+      { kind: 'type', count: 1, named: [{ key: 'j' }] },
+      { kind: 'database', count: 1, named: [{ key: 'z' }] },
+    ],
+    error: { code: 'DATA_OMITTED' },
+  });
+  await expectExit(0, ['restore', file, '--merge', '--allow', 'type,database']);
+  await expectExit(6, ['kv', 'load', file]);
+  await expectExit(0, ['kv', 'load', file, '--allow', 'database']);
+  await expectExit(6, ['kv', 'load', file, '--allow', 'database', '--strict']);
+});
+
+test('an AOF is replayed without expiry, and its unfinished transaction is dropped only on request', async () => {
+  const commands = aofOf('set kept 1 pxat 1000', 'persist kept', 'set gone 1 pxat 1000', 'incr gone', 'multi', 'del z');
+  const file = fileOf(Buffer.concat([rdbOf(['\xfa\x0caof-preamble\xc0\x01', ENTRIES.zset]), commands]));
+  await expectExit(6, ['restore', file]);
+  await expectExit(0, ['restore', file, '--allow', 'truncation']);
+  expect((await target.keys('*')).sort()).toEqual(['kept', 'z']);
+});
+
+test('a merged AOF neither builds on existing keys nor flushes them', async () => {
+  await target.mset('n', '10', 'other', 'x');
+  await expectExit(0, ['kv', 'load', fileOf(aofOf('incr n'))]);
+  expect(await expectExit(2, ['kv', 'load', fileOf(aofOf('flushall'))])).toContain('FLUSHALL');
+  expect(await target.mget('n', 'other')).toEqual(['1', 'x']);
+});
+
+test('a restore survives the death of a node', async () => {
+  const keys = 10_000;
+  const sets = Array.from({ length: keys }, (_, i) => `\x02\x05${keys + i}\x01\x01m`);
+  const restoring = expectExit(0, ['restore', fileOf(rdbOf(sets))]);
+  await expect.poll(() => target.dbsize(), SOON).toBeGreaterThan(0);
+  cluster.node('n3').signal('SIGKILL');
+  await restoring;
+  expect(await target.dbsize()).toBe(keys);
+});
