@@ -10,6 +10,7 @@ import { ALL_DATABASES, DATABASES, keyIn } from '../../store/databases.js';
 import { type Field, fieldBytes, hasExpiry } from '../../store/hashes/fields.js';
 import { type Connection, withClient } from '../base-command.js';
 import { Replayer } from '../migrate/replayer.js';
+import type { MapExpiry } from '../migrate/rewrite-expiry.js';
 import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
 import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
 import { setRecords } from '../records/set-records.js';
@@ -22,7 +23,7 @@ export interface LoadOptions {
   /** Loads only this database, into database 0. */
   readonly onlyDatabase?: number | undefined;
   /** Applied to the expiry times of keys and fields before they are compared with the clock. */
-  readonly mapExpiry?: ((atMs: number) => number) | undefined;
+  readonly mapExpiry?: MapExpiry | undefined;
   /** The TTL for keys that have none. */
   readonly ttlMs?: number | undefined;
   readonly onProgress: (bytes: number, keys: number) => void;
@@ -89,11 +90,15 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
       stop: () => undefined,
     }),
   );
-  if (libraries.length > 0) await loadLibraries(libraries, options);
+  await loadLibraries(libraries, options);
   return { ...counts, aux: reader.aux, rest: reader.rest };
 }
 
-async function loadLibraries(codes: readonly Buffer[], { connection, leftOut }: LoadOptions): Promise<void> {
+export async function loadLibraries(
+  codes: readonly Buffer[],
+  { connection, leftOut }: Pick<LoadOptions, 'connection' | 'leftOut'>,
+): Promise<void> {
+  if (codes.length === 0) return;
   const command = ['FUNCTION', 'LOAD', 'REPLACE'].map((word) => Buffer.from(word));
   const replayer = await Replayer.open(connection, leftOut);
   try {
@@ -118,7 +123,7 @@ function recordOf(entry: RdbKey, features: Features, options: LoadOptions): KvRe
   if (problem !== undefined) return void leftOut.addRefused(name, problem);
   if (entry.hasModuleMetadata) leftOut.add('metadata', name, "a module's metadata is dropped");
 
-  const expiry = expiresAtMs === undefined ? undefined : { endsAtMs: mapExpiry?.(expiresAtMs) ?? expiresAtMs };
+  const expiry = expiresAtMs === undefined ? undefined : { endsAtMs: mapExpiry?.(expiresAtMs, false) ?? expiresAtMs };
   if (value.of === undefined) return { key, value: asBuffer(value.value), ttlMs: undefined, ...expiry };
   for (const change of value.changes ?? []) leftOut.add('metadata', name, change);
   const { of, fields } = value;
@@ -134,9 +139,9 @@ function recordOf(entry: RdbKey, features: Features, options: LoadOptions): KvRe
   };
 }
 
-function mapFields(fields: readonly Field[], mapExpiry: (atMs: number) => number): readonly Field[] {
+function mapFields(fields: readonly Field[], mapExpiry: MapExpiry): readonly Field[] {
   return fields.map((field) =>
-    field.expiresAtMs === undefined ? field : { ...field, expiresAtMs: mapExpiry(field.expiresAtMs) },
+    field.expiresAtMs === undefined ? field : { ...field, expiresAtMs: mapExpiry(field.expiresAtMs, true) },
   );
 }
 
