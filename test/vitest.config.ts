@@ -7,7 +7,7 @@ import { LongestFirst } from './support/longest-first.js';
 const LONG = [
   'test/process/!(ecc-serving|failover).test.ts',
   'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
-  'test/redis-clients/{bad-input,cluster-clients,consumers,databases,failover,large-commands,large-strings,load,lua-of-redis,sentinel-clients,transactions,write-order}.test.ts',
+  'test/redis-clients/{bad-input,cluster-clients,consumers,databases,failover,large-commands,large-strings,load,lua-of-redis,migrate,sentinel-clients,transactions,write-order}.test.ts',
   'test/redis-clients/differential/differential.test.ts',
   'test/redis-clients/matrix/matrix.test.ts',
   'test/redis/collections/{backlog,large-collections}.test.ts',

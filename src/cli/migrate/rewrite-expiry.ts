@@ -1,6 +1,6 @@
 /** Rewrites the expiry times in the commands of an AOF or a replication stream, as absolute times in ms. */
 
-export type MapExpiry = (atMs: number, isField?: boolean) => number;
+export type MapExpiry = (atMs: number, isField: boolean) => number;
 
 type Unit = 'ex' | 'px' | 'exat' | 'pxat';
 

@@ -36,7 +36,7 @@ export class SuspendedExpiry {
     return this.state === 'resumed';
   }
 
-  readonly map: MapExpiry = (atMs, isField = false) => {
+  readonly map: MapExpiry = (atMs, isField) => {
     if (!this.isResumed && this.isShifted(atMs)) {
       this.leftOut.add(
         'metadata',

@@ -9,6 +9,7 @@ import { type Connection, parseDuration } from '../base-command.js';
 import { credentialsOf } from '../flags/credentials.js';
 import { type Question, RedisConnection } from '../redis-source/connection.js';
 import { reportSource, type ReportSource } from '../report-source.js';
+import { type Serial, serial } from './serial.js';
 
 /** How long the cluster may be unavailable, which covers a failover. */
 const PATIENCE_MS = 60_000;
@@ -21,10 +22,11 @@ export function isTransient(reply: unknown): reply is Error {
 }
 
 export class Target {
+  /** Concurrent users send everything from within this. */
+  readonly exclusively: Serial = serial();
   private readonly flags: Connection;
   private readonly reports: ReportSource;
   private connection: RedisConnection | undefined;
-  private lastWork: Promise<unknown> = Promise.resolve();
 
   private constructor(flags: Connection) {
     this.flags = flags;
@@ -35,13 +37,6 @@ export class Target {
     const target = new Target(flags);
     target.connection = await target.connect();
     return target;
-  }
-
-  /** Runs work after all earlier work. Concurrent users must send everything from within it. */
-  exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
-    const result = this.lastWork.then(work, work);
-    this.lastWork = result;
-    return result;
   }
 
   /**

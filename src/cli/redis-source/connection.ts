@@ -23,6 +23,7 @@ export class RedisConnection {
   private readonly redis: Redis;
   /** The error that closed the connection, if known. Pending commands only learn that it closed. */
   private failure: Error | undefined;
+  private database = 0;
 
   private constructor(name: string, redis: Redis) {
     this.name = name;
@@ -53,7 +54,7 @@ export class RedisConnection {
     try {
       await redis.connect().catch((error: Error) => connection.fail(error));
       if (password !== '') await connection.logIn(user === '' ? [password] : [user, password]);
-      if (database !== undefined && database !== 0) await connection.askOne(['select', database]);
+      await connection.select(database ?? 0);
     } catch (error) {
       connection.close();
       throw error;
@@ -76,6 +77,19 @@ export class RedisConnection {
     const [reply] = await this.ask([question]);
     if (reply instanceof Error) throw replyProblem(this.name, reply);
     return reply;
+  }
+
+  /** Selects a database unless it is selected, which needs no permission. Returns the server's refusal, if any. */
+  async trySelect(database: number): Promise<Error | undefined> {
+    const [reply] = database === this.database ? [] : await this.ask([['select', database]]);
+    if (reply instanceof Error) return reply;
+    this.database = database;
+    return undefined;
+  }
+
+  async select(database: number): Promise<void> {
+    const refusal = await this.trySelect(database);
+    if (refusal !== undefined) throw replyProblem(this.name, refusal);
   }
 
   /** Returns the fields of a section of INFO, or none if the server denies it. */

@@ -52,7 +52,7 @@ const CONNECTION_PROBLEMS: readonly Problem[] = [
     when: /^/,
     code: 'UNREACHABLE',
     say: (name, text) =>
-      `the connection to ${name} was closed (${text}); load again when it is reachable, with rediss:// if it ` +
+      `the connection to ${name} was closed (${text}); try again when it is reachable, with rediss:// if it ` +
       'requires TLS',
   },
 ];
@@ -91,7 +91,7 @@ const REPLY_PROBLEMS: readonly Problem[] = [
     say: (name) => `${name} migrated keys to another node during the import; load again when the resharding is over`,
   },
   {
-    when: /^(CLUSTERDOWN|MASTERDOWN|TRYAGAIN|BUSY)/,
+    when: /^(CLUSTERDOWN|MASTERDOWN|NOMASTERLINK|TRYAGAIN|BUSY)/,
     code: 'UNREACHABLE',
     say: (name, text) => `${name} is temporarily unavailable (${text}); try again later`,
   },

@@ -10,9 +10,10 @@ import { type Collection, COLLECTIONS } from '../../store/collection.js';
 import { type Field, fieldBytes } from '../../store/hashes/fields.js';
 import type { Question, RedisConnection } from './connection.js';
 import type { LeftOut } from './left-out.js';
+import { scanKeys } from './primaries.js';
 import { replyProblem } from './problems.js';
 
-const PAGE_KEYS = 1_000;
+const CONCURRENT_COLLECTIONS = 16;
 /** The number of bytes of each value that the first pass reads. */
 const FIRST_BYTES = 4 * 1024;
 /** The total size of the larger values requested at a time. A value above this size is read alone. */
@@ -44,12 +45,8 @@ export async function* readStrings(
   connection: RedisConnection,
   leftOut: LeftOut,
 ): AsyncGenerator<StringGroup, void, undefined> {
-  let cursor = '0';
   let looked = 0;
-  do {
-    const page = await connection.askOne(['scanBuffer', cursor, 'COUNT', PAGE_KEYS]);
-    const [next, keys] = page as [Buffer, Buffer[]];
-    cursor = next.toString();
+  for await (const keys of scanKeys((question) => connection.askOne(question))) {
     looked += keys.length;
     const collections: OneCollection[] = [];
     const first = (key: Buffer): Question => ['getrangeBuffer', key, 0, FIRST_BYTES - 1];
@@ -61,8 +58,13 @@ export async function* readStrings(
     for (const group of await groupsOf(connection, others, leftOut)) {
       yield { strings: await readValues(connection, group, leftOut, collections, (key) => ['getBuffer', key]), looked };
     }
-    for (const one of collections) yield { strings: await readCollection(connection, one, leftOut), looked };
-  } while (cursor !== '0');
+    while (collections.length > 0) {
+      const reads = collections
+        .splice(0, CONCURRENT_COLLECTIONS)
+        .map((one) => readCollection(connection, one, leftOut));
+      yield { strings: (await Promise.all(reads)).flat(), looked };
+    }
+  }
 }
 
 interface OneCollection {
@@ -168,7 +170,7 @@ async function sortTypes(
 }
 
 /** Returns why dcache would reject the key or value, or undefined if it is acceptable. */
-function problemOf(key: Buffer, valueBytes: number): string | undefined {
+export function problemOf(key: Buffer, valueBytes: number): string | undefined {
   if (key.length === 0) return 'the key is empty';
   if (key.length > LIMITS.maxKeyBytes) {
     return `the key has ${key.length} bytes, at most ${LIMITS.maxKeyBytes} are allowed`;
@@ -191,12 +193,13 @@ async function readDump(
     const dumped = decodeDump(dump, Infinity);
     // Something else by now.
     if (dumped.of === undefined || dumped.of === 'hash') return undefined;
+    for (const change of dumped.changes ?? []) leftOut.add('metadata', key, change);
     const largest = dumped.fields.reduce((most, field) => Math.max(most, fieldBytes(field)), 0);
     if (largest <= maxFieldBytes(key)) return dumped.fields;
     leftOut.addRefused(key, `an element has about ${largest} bytes`);
   } catch (error) {
     if (!(error instanceof DumpError)) throw error;
-    leftOut.addRefused(key, error.message);
+    leftOut.add('type', key, error.message);
   }
   return undefined;
 }
@@ -222,9 +225,17 @@ async function readHash(
     const page = await connection.askOne(['hscanBuffer', key, cursor, 'COUNT', PAGE_FIELDS]);
     const [next, items] = page as [Buffer, Buffer[]];
     cursor = next.toString();
+    const times = await fieldExpiryOf(
+      connection,
+      key,
+      items.filter((_, i) => i % 2 === 0),
+      leftOut,
+    );
     for (let i = 0; i + 1 < items.length; i += 2) {
+      const expiresAtMs = times[i / 2] ?? NO_END;
+      if (expiresAtMs === NO_KEY) continue;
       const [name = Buffer.of(), value = Buffer.of()] = items.slice(i, i + 2);
-      const field = { name, value };
+      const field = { name, value, ...(expiresAtMs !== NO_END && { expiresAtMs }) };
       if (fieldBytes(field) > most) {
         leftOut.addRefused(key, `a field has ${fieldBytes(field)} bytes, at most ${most} are allowed`);
         return undefined;
@@ -233,4 +244,23 @@ async function readHash(
     }
   } while (cursor !== '0');
   return fields.size === 0 ? undefined : [...fields.values()];
+}
+
+/** The servers that do not know field TTLs. */
+const WITHOUT_FIELD_EXPIRY = new WeakSet<RedisConnection>();
+
+/** Returns the replies of HPEXPIRETIME, or none if the server does not give them. */
+async function fieldExpiryOf(
+  connection: RedisConnection,
+  key: Buffer,
+  names: readonly Buffer[],
+  leftOut: LeftOut,
+): Promise<readonly number[]> {
+  if (names.length === 0 || WITHOUT_FIELD_EXPIRY.has(connection)) return [];
+  const [times] = await connection.ask([['call', 'HPEXPIRETIME', key, 'FIELDS', names.length, names]]);
+  if (!(times instanceof Error)) return times as number[];
+  if (times.message.startsWith('ERR')) WITHOUT_FIELD_EXPIRY.add(connection);
+  else if (times.message.startsWith('NOPERM')) leftOut.add('field-expiry', key, 'the user may not run HPEXPIRETIME');
+  else throw replyProblem(connection.name, times);
+  return [];
 }

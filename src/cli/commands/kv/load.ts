@@ -1,3 +1,4 @@
+import { loadLibraries } from '../../restore/load-rdb.js';
 import { Args, Flags } from '@oclif/core';
 import { DcacheError } from '../../../base/errors.js';
 import { BaseCommand, connectionFlags, parseDuration, withClient, type Connection } from '../../base-command.js';
@@ -121,7 +122,11 @@ export default class KvLoad extends BaseCommand {
     const address = parseRedisAddress(url, process.env.REDISCLI_AUTH);
     const source = await openOther(address, flags);
     try {
-      await load(source.batches(), await source.count());
+      await load(source.batches(), source.count());
+      await loadLibraries([...(await source.primaries.libraries()).values()], {
+        connection: flags,
+        leftOut: source.leftOut,
+      });
       return finish(source.leftOut, true);
     } finally {
       source.close();

@@ -1,0 +1,82 @@
+/** Copies single keys from a primary, each with the replication offset at which it had that value. */
+import { COLLECTIONS } from '../../store/collection.js';
+import type { Question, RedisConnection } from '../redis-source/connection.js';
+import type { LeftOut } from '../redis-source/left-out.js';
+import { replyProblem } from '../redis-source/problems.js';
+import type { SourceKey } from './replayer.js';
+import { ResyncNeeded } from './replica-link.js';
+import type { Target } from './target.js';
+
+/** A larger collection may exceed the limit of RESTORE, which a snapshot does not have. */
+const LARGE_DUMP_BYTES = 4 * 1024 * 1024;
+
+export interface KeyCopy extends SourceKey {
+  readonly offset: number;
+  readonly type: string;
+  /** Null if the key does not exist. */
+  readonly dump: Buffer | null;
+  /** 0 if the key does not expire. */
+  readonly expiresAtMs: number;
+}
+
+/** Returns the replication offset in a reply to ROLE. */
+export function offsetIn(role: unknown): number {
+  const items = role as readonly unknown[];
+  return Number(String(items[0]) === 'master' ? items[1] : items[4]);
+}
+
+/** Returns the copies in the order of their offsets. Each has its own transaction, since keys may be in any slot. */
+export async function fetchCopies(source: RedisConnection, keys: readonly SourceKey[]): Promise<KeyCopy[]> {
+  const copies: KeyCopy[] = [];
+  for (const database of new Set(keys.map((each) => each.database))) {
+    await source.select(database);
+    const fetched = keys.filter((each) => each.database === database).map((key) => fetchCopy(source, key));
+    copies.push(...(await Promise.all(fetched)));
+  }
+  return copies.sort((a, b) => a.offset - b.offset);
+}
+
+async function fetchCopy(source: RedisConnection, { database, key }: SourceKey): Promise<KeyCopy> {
+  const commands = [['MULTI'], ['ROLE'], ['TIME'], ['PTTL', key], ['TYPE', key], ['DUMP', key], ['EXEC']];
+  const replies = await source.ask(commands.map((words) => ['callBuffer', ...words]));
+  const failure = replies.flat().find((reply) => reply instanceof Error);
+  if (failure !== undefined) throw replyProblem(source.name, failure);
+  const [role, [seconds, micros], ttlMs, type, dump] = replies.at(-1) as [
+    unknown,
+    Buffer[],
+    number,
+    Buffer,
+    Buffer | null,
+  ];
+  const nowMs = 1000 * Number(seconds) + Math.floor(Number(micros) / 1000);
+  return {
+    database,
+    key,
+    offset: offsetIn(role),
+    type: String(type),
+    dump,
+    expiresAtMs: ttlMs < 0 ? 0 : nowMs + ttlMs,
+  };
+}
+
+export async function installCopies(
+  target: Target,
+  database: number,
+  copies: readonly KeyCopy[],
+  leftOut: LeftOut,
+): Promise<void> {
+  const questions = copies.map(({ key, dump, expiresAtMs }): Question =>
+    dump === null ? ['del', key] : ['restore', key, expiresAtMs, dump, 'REPLACE', 'ABSTTL'],
+  );
+  const replies = await target.ask(database, questions);
+  for (const [i, { key, type, dump }] of copies.entries()) {
+    const reply = replies[i];
+    if (!(reply instanceof Error) || dump === null) continue;
+    const isCollection = COLLECTIONS.some((known) => known === type);
+    if (isCollection && dump.length > LARGE_DUMP_BYTES)
+      throw new ResyncNeeded('a write to a large collection has failed');
+    if (isCollection || type === 'string') leftOut.add('limit', key, reply.message);
+    else leftOut.add('type', key, `it has the type ${type}`);
+    await target.ask(database, [['del', key]]);
+  }
+}

@@ -1,0 +1,122 @@
+/** Writes a capture of the cluster to a Redis, a Valkey or a Redis Cluster. */
+import { DcacheError } from '../../base/errors.js';
+import { crc64 } from '../../redis/dump/crc64.js';
+import type { Capture, CapturedKey, RdbFormat } from '../../redis/dump/write-rdb.js';
+import type { Progress } from '../output/progress.js';
+import type { Question, RedisConnection } from '../redis-source/connection.js';
+import type { LeftOut } from '../redis-source/left-out.js';
+import type { Primaries } from '../redis-source/primaries.js';
+
+const BATCH_KEYS = 2_000;
+const BATCH_BYTES = 4 * 1024 * 1024;
+/** This is Redis' default `proto-max-bulk-len`, above which it closes the connection. */
+const MOST_PAYLOAD_BYTES = 512 * 1024 * 1024;
+/** A server refuses a payload of a later version than its own. Redis 5 has version 9. */
+const PAYLOAD_VERSIONS: Readonly<Record<RdbFormat, number>> = { redis7: 9, 'redis7.4': 12, valkey9: 80 };
+
+interface Restore {
+  readonly database: number;
+  readonly key: Buffer;
+  readonly question: Question;
+}
+
+/** Deletes what the copy replaces: the database that the address names, or else all keys and functions. */
+export async function clearRedis(redis: Primaries): Promise<void> {
+  const isWhole = redis.topology.address.database === undefined;
+  const questions: Question[] = [[isWhole ? 'flushall' : 'flushdb', 'ASYNC']];
+  if (isWhole && (await redis.libraries()).size > 0) questions.push(['call', 'FUNCTION', 'FLUSH']);
+  for (const connection of redis.connections)
+    for (const reply of await connection.ask(questions)) if (reply instanceof Error) throw refusal(connection, reply);
+}
+
+/** Returns the number of keys written. If the address names a database, database 0 is written to it, and no other. */
+export async function copyToRedis(
+  capture: Capture,
+  redis: Primaries,
+  leftOut: LeftOut,
+  progress: Progress,
+): Promise<number> {
+  const only = redis.topology.address.database;
+  const format = formatFor(await redis.connectionFor().info('server'));
+  const batch: Restore[] = [];
+  let [bytes, written] = [0, 0];
+  for await (const captured of capture.keys()) {
+    if (only !== undefined && captured.database !== 0) continue;
+    const key = Buffer.from(captured.name);
+    const payload = payloadOf(captured, format);
+    if (payload === undefined) {
+      leftOut.add('limit', key, 'it exceeds the 512 MiB of RESTORE; load a file from `dcache backup` instead');
+      continue;
+    }
+    const [expiring] = format === 'redis7' ? captured.expiringFields() : [];
+    if (expiring !== undefined) leftOut.add('field-expiry', key, 'field TTLs need Redis 7.4 or Valkey 9');
+    const question: Question = ['restore', key, captured.expiresAtMs ?? 0, payload, 'REPLACE', 'ABSTTL'];
+    bytes += payload.length;
+    if (batch.push({ database: only ?? captured.database, key, question }) < BATCH_KEYS && bytes < BATCH_BYTES)
+      continue;
+    written += await send(redis, batch.splice(0), leftOut);
+    bytes = 0;
+    progress.update(written, `${written} keys`);
+  }
+  written += await send(redis, batch, leftOut);
+  for (const code of capture.libraries) {
+    const load: Question = ['call', 'FUNCTION', 'LOAD', 'REPLACE', Buffer.from(code, 'latin1')];
+    const replies = await Promise.all(redis.connections.map((connection) => connection.ask([load])));
+    const failure = replies.flat().find((reply) => reply instanceof Error);
+    if (failure !== undefined)
+      leftOut.add('function', Buffer.from(/name=(\S+)/.exec(code)?.[1] ?? ''), failure.message);
+  }
+  await redis.checkSlots();
+  return written;
+}
+
+function formatFor(info: ReadonlyMap<string, string>): RdbFormat {
+  if (info.has('dcache_cluster') || Number.parseInt(info.get('valkey_version') ?? '') >= 9) return 'valkey9';
+  const [major = 0, minor = 0] = (info.get('redis_version') ?? '').split('.').map(Number);
+  return major > 7 || (major === 7 && minor >= 4) ? 'redis7.4' : 'redis7';
+}
+
+/** Returns the payload for RESTORE, or undefined if it would be too large. */
+function payloadOf(captured: CapturedKey, format: RdbFormat): Buffer | undefined {
+  const parts: Uint8Array[] = [];
+  let bytes = 0;
+  for (const part of captured.encode(format)) {
+    bytes += part.length;
+    if (bytes + 10 > MOST_PAYLOAD_BYTES) return undefined;
+    parts.push(part);
+  }
+  const payload = Buffer.concat(parts, bytes + 10);
+  payload.writeUInt16LE(PAYLOAD_VERSIONS[format], bytes);
+  payload.writeBigUInt64LE(crc64(payload.subarray(0, bytes + 2)), bytes + 2);
+  return payload;
+}
+
+async function send(redis: Primaries, batch: readonly Restore[], leftOut: LeftOut): Promise<number> {
+  let written = 0;
+  const sendTo = async (connection: RedisConnection): Promise<void> => {
+    const own = batch.filter(({ key }) => redis.connectionFor(key) === connection);
+    for (const database of new Set(own.map((each) => each.database))) {
+      const restores = own.filter((each) => each.database === database);
+      const unselected = await connection.trySelect(database);
+      const replies = unselected === undefined ? await connection.ask(restores.map(({ question }) => question)) : [];
+      for (const [i, { key }] of restores.entries()) {
+        const reply = replies[i];
+        if (unselected !== undefined) leftOut.add('database', key, `database ${database}: ${unselected.message}`);
+        else if (!(reply instanceof Error)) written++;
+        else if (reply.message.startsWith('ERR Bad data'))
+          leftOut.add('type', key, `${connection.name} cannot read its encoding`);
+        else throw refusal(connection, reply);
+      }
+    }
+  };
+  await Promise.all(redis.connections.map(sendTo));
+  return written;
+}
+
+function refusal({ name }: RedisConnection, { message }: Error): DcacheError {
+  const code = message.startsWith('OOM') ? 'STORE_FULL' : 'NOT_ALLOWED';
+  return new DcacheError(
+    code,
+    `${name} refused a write (${message.slice(0, 200)}); the copy is incomplete, so repeat it with --replace`,
+  );
+}

@@ -1,0 +1,188 @@
+/** Tests `dcache migrate` between real Redis servers and an ecc cluster. The last test kills one of its nodes. */
+import { Cluster, Redis } from 'ioredis';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { Scene } from '../process/harness.js';
+import { Child } from '../support/child.js';
+import { freePorts } from '../support/free-ports.js';
+import { until } from '../support/until.js';
+import { NEWER_SERVERS } from './newer-servers.js';
+
+const scene = new Scene({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
+const LIBRARY = "#!lua name=greeting\nredis.register_function('hello', function() return 'grüß' end)";
+const cleanups: (() => unknown)[] = [];
+let dcache: Redis;
+
+beforeAll(async () => {
+  await scene.startAll();
+  dcache = new Redis(`redis://${scene.planOf('n2').redis}`);
+});
+afterEach(() => Promise.all(cleanups.splice(0).map(async (cleanup) => await cleanup())));
+afterAll(async () => {
+  dcache.disconnect();
+  await scene.close();
+});
+
+interface Server {
+  readonly client: Redis;
+  readonly port: number;
+  readonly url: string;
+}
+
+async function startServer(lines: readonly string[] = [], program = 'redis-server'): Promise<Server> {
+  const [port = 0] = await freePorts(1);
+  const cwd = mkdtempSync(join(scene.folder, 'redis-'));
+  const config = [`port ${port}`, 'bind 127.0.0.1', 'save ""', 'repl-diskless-sync-delay 0', ...lines];
+  writeFileSync(join(cwd, 'redis.conf'), config.join('\n'));
+  const isSentinel = lines.some((line) => line.startsWith('sentinel'));
+  const child = new Child(`redis on ${port}`, ['redis.conf', ...(isSentinel ? ['--sentinel'] : [])], { cwd, program });
+  await child.says(isSentinel ? '+monitor' : 'Ready to accept');
+  const client = new Redis(port, '127.0.0.1');
+  cleanups.push(
+    () => client.disconnect(),
+    () => child.kill(),
+  );
+  return { client, port, url: `redis://127.0.0.1:${port}` };
+}
+
+async function send({ client }: Server, script: string): Promise<void> {
+  const commands = script.split(/\s*[;\n]\s*/).map((line) => line.split(' '));
+  await Promise.all(commands.map(([name = '', ...args]) => client.call(name, args)));
+}
+
+function migrate(...args: string[]): Child {
+  const child = scene.spawn('migrate', ['migrate', ...args, '--json', '--endpoints', scene.endpoints.join(',')]);
+  cleanups.push(() => child.kill());
+  return child;
+}
+
+async function resultOf(child: Child, exitCode = 0): Promise<Record<string, unknown>> {
+  expect((await child.ended).exitCode, child.output).toBe(exitCode);
+  return JSON.parse(child.stdout) as Record<string, unknown>;
+}
+
+async function cutOver(child: Child, { url }: Server): Promise<Record<string, unknown>> {
+  child.signal('SIGINT');
+  const result = await resultOf(child);
+  expect(await resultOf(migrate('--from', url, '--verify'))).toMatchObject({ different: 0 });
+  return result;
+}
+
+const ALL_TYPES = `SET text v EX 5000; RPUSH list a b c; SADD set 1 2 x; ZADD zset 0.1 a inf b; HSET hash f 1 g 2; PFADD hll a b
+  XADD stream 1-1 f v; XGROUP CREATE stream g 0; XREADGROUP GROUP g c STREAMS stream >; SELECT 9; SET other v; SELECT 0`;
+const LATER = `SPOP set; LMOVE list moved LEFT LEFT; ZINCRBY zset 0.2 a; XADD stream * f w; XREADGROUP GROUP g d STREAMS stream >
+  XACK stream g 1-1; MOVE text 3; MULTI; INCRBYFLOAT n 1.5; EXPIRE n 6000; EXEC; PFADD hll c; SELECT 9; DEL other; SELECT 0`;
+
+test.for([
+  ['Redis 7', 'redis-server', 'PING'],
+  ['Redis 8', NEWER_SERVERS.redis8, 'HEXPIRE hash 7000 FIELDS 1 f'],
+  ['Valkey 9', NEWER_SERVERS.valkey, 'HEXPIRE hash 7000 FIELDS 1 f'],
+] as const)(
+  '%s is followed across a broken connection, and gets everything back',
+  async ([, program, extra], { skip }) => {
+    skip(program === undefined);
+    const [source, back] = [await startServer([], program), await startServer([], program)];
+    await send(source, `${ALL_TYPES}; ${extra}`);
+    await source.client.function('LOAD', LIBRARY);
+    const child = migrate('--from', source.url, '--follow', '--replace');
+    await child.says('in sync');
+    expect(await dcache.pexpiretime('text')).toBe(await source.client.pexpiretime('text'));
+    await send(source, `CLIENT KILL TYPE replica; ${LATER}`);
+    await child.says('resumed without a new snapshot');
+    expect(await cutOver(child, source)).toMatchObject({ method: 'psync', loaded: 8 });
+
+    expect(await resultOf(migrate('--to', back.url))).toMatchObject({ written: 9 });
+    expect(await resultOf(migrate('--to', back.url, '--verify'))).toMatchObject({ compared: 9 });
+    await dcache.function('FLUSH');
+  },
+);
+
+test('without PSYNC the keys are scanned, and each kind of difference and omission is named', async () => {
+  const source = await startServer(['rename-command PSYNC ""']);
+  await send(source, `${ALL_TYPES}; LOLWUT`);
+  expect(await resultOf(migrate('--from', source.url, '--check'), 1)).toMatchObject({
+    keys: 8,
+    problems: [expect.stringMatching(/^LOLWUT was called once/)],
+  });
+  const child = migrate('--from', source.url, '--follow', '--replace');
+  expect(await resultOf(child, 6)).toMatchObject({ method: 'scan', loaded: 8 });
+  expect(child.stderr).toContain('A scan is not a snapshot');
+  for (const direction of ['--from', '--to'])
+    expect(JSON.stringify(await resultOf(migrate(direction, source.url), 2))).toContain('--merge');
+
+  await send(source, 'PERSIST text; LSET list 1 x; DEL set; SET new v; XACK stream g 1-1');
+  const { differences } = await resultOf(migrate('--from', source.url, '--verify'), 1);
+  expect((differences as Record<string, string>[]).map(({ name, problem }) => `${name}: ${problem}`).sort()).toEqual([
+    'list: the values differ',
+    'new: the key is missing in dcache',
+    'set: the key is missing in Redis',
+    'stream: the values differ',
+    'text: the expiry times differ',
+  ]);
+  await dcache.call('HEXPIRE', 'hash', 5000, 'FIELDS', 1, 'f');
+  expect(await resultOf(migrate('--to', source.url, '--replace'), 6)).toMatchObject({
+    omissions: [{ kind: 'field-expiry', count: 1 }],
+  });
+});
+
+test('one database is followed through a Sentinel and across its failover', async () => {
+  const primary = await startServer(['repl-diskless-sync no']);
+  const replica = await startServer([`replicaof 127.0.0.1 ${primary.port}`]);
+  await send(primary, 'SET ignored v; SET moved v; SELECT 2; SET a 1; SET gone v; WAIT 1 0');
+  const sentinel = await startServer([`sentinel monitor main 127.0.0.1 ${primary.port} 1`]);
+  const url = `${sentinel.url}/2`;
+  const child = migrate('--from', url, '--follow', '--replace');
+  await child.says('in sync');
+  await until('the failover begins', () =>
+    send(sentinel, 'SENTINEL FAILOVER main').then(
+      () => true,
+      () => false,
+    ),
+  );
+  await child.says('reconnecting');
+  await send(replica, 'MOVE moved 2; SELECT 2; INCR a; DEL gone');
+  await until(
+    'the writes have arrived',
+    async () =>
+      (await dcache.get('moved')) === 'v' && /in sync.*\n(?:.*(?:reconnecting|resumed).*\n)*$/.test(child.stderr),
+  );
+  await cutOver(child, { ...sentinel, url });
+  expect(await dcache.mget('a', 'gone', 'ignored')).toEqual(['2', null, null]);
+});
+
+test('all shards of a Redis Cluster are followed, copied anew after a flush of one, and written back', async () => {
+  const [firstBus, secondBus] = await freePorts(2);
+  const start = (bus = 0): Promise<Server> => startServer(['cluster-enabled yes', `cluster-port ${bus}`]);
+  const [first, second] = [await start(firstBus), await start(secondBus)];
+  await send(first, 'CLUSTER ADDSLOTSRANGE 0 8191');
+  await send(second, `CLUSTER ADDSLOTSRANGE 8192 16383; CLUSTER MEET 127.0.0.1 ${first.port} ${firstBus}`);
+  for (const { client } of [first, second])
+    await until('the cluster is up', async () => (await client.cluster('INFO')).includes('state:ok'));
+  const cluster = new Cluster([{ host: '127.0.0.1', port: first.port }]);
+  cleanups.unshift(() => cluster.disconnect());
+  const write = (): Promise<unknown> => Promise.all(Array.from({ length: 100 }, (_, i) => cluster.incr(`key${i}`)));
+  await write();
+  const child = migrate('--from', second.url, '--follow', '--replace');
+  await child.says('in sync');
+  await first.client.flushall();
+  await until('it is in sync again', () => /was flushed[^]*in sync/.test(child.stderr));
+  await write();
+  await cutOver(child, first);
+  expect(await resultOf(migrate('--to', first.url, '--replace'))).toMatchObject({ written: 100 });
+  expect((await first.client.dbsize()) + (await second.client.dbsize())).toBe(100);
+});
+
+test('no write is lost or repeated when the node in use is killed, and a late renewal saves its key', async () => {
+  const source = await startServer();
+  const child = migrate('--from', source.url, '--follow', '--replace');
+  await child.says('in sync');
+  await send(source, 'HSET session user ann');
+  await until('the key has arrived', async () => (await dcache.del('session')) === 1);
+  await send(source, 'EXPIRE session 5000');
+  for (let round = 0; round < 2_000; round++) {
+    if (round === 1_000) scene.node('n1').signal('SIGKILL');
+    await send(source, `INCR counter${round % 50}; RPUSH queue${round % 7} ${round}`);
+  }
+  expect((await cutOver(child, source)).repaired).toBeGreaterThan(1);
+});
