@@ -5,6 +5,7 @@
  *   --mib=2048         bytes of values in the cluster
  *   --value-bytes=1024
  *   --rate=2000        requests per second, half of them writes
+ *   --save             SAVE on a node instead of `dcache backup`
  *   --raft             three nodes in raft mode instead
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -26,6 +27,7 @@ const { values: flags } = parseArgs({
     mib: { type: 'string', default: '2048' },
     'value-bytes': { type: 'string', default: '1024' },
     rate: { type: 'string', default: '2000' },
+    save: { type: 'boolean', default: false },
     raft: { type: 'boolean', default: false },
   },
 });
@@ -94,8 +96,7 @@ try {
   await measure('warm-up', () => sleep(BASELINE_MS));
   const rows = [
     await measure('no backup', () => sleep(BASELINE_MS)),
-    await measure('dcache backup', backUp),
-    await measure('SAVE', save),
+    await (flags.save ? measure('SAVE', save) : measure('dcache backup', backUp)),
   ];
   const head = ['', 's', 'p50 ms', 'p99 ms', 'max ms', 'errors', 'nodes before', 'extra', 'worst node'];
   process.stdout.write(`${plainTable(head, rows)}\n`);
