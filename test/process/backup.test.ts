@@ -129,6 +129,13 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       expect(await loaded('all.rdb', contentsOf)).toEqual(contents);
     });
 
+    test('dcache restores that file, with its field TTLs', async () => {
+      const args = ['restore', 'all.rdb', '--replace', '-e', endpoints()];
+      expect(await commandHere(args, { cwd: cluster.folder })).toMatchObject({ exitCode: 0 });
+      expect(await contentsOf(redis)).toEqual(contents);
+      expect(await redis.call('HPEXPIRETIME', 'ttls', 'FIELDS', 2, 'field0', 'large')).toEqual([-1, 2 * FUTURE_MS]);
+    });
+
     for (const [format, program] of Object.entries({
       'redis7.4': NEWER_SERVERS.redis8,
       valkey9: NEWER_SERVERS.valkey,

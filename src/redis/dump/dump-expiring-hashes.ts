@@ -1,32 +1,21 @@
 /**
- * Encodes and decodes hashes whose fields expire. Valkey and Redis have different forms, and neither reads the other's.
+ * Decodes hashes whose fields expire. Valkey and Redis have different forms, and neither reads the other's.
  * Times are in ms since 1970, as 8 little-endian bytes.
  *
  *   valkey         := count(length) (name value time)*                      -1: no expiry
  *   redis table    := earliest time count(length) (offset(length) name value)*       0: none, else 1 + time - earliest
  *   redis listpack := earliest time listpack of (name value time)*          0: none
  */
-import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
-import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
-import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import type { Field } from '../../store/hashes/fields.js';
 import { MAX_48_BITS } from '../../store/segments/record.js';
-import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
+import { badFormat, type DumpReader, inList } from './dump-strings.js';
 import { itemsOfListpack } from './packed-lists.js';
 
 export const EXPIRING_HASH_TYPES = { valkey: 22, redisTable: 24, redisListpack: 25 } as const;
-/** The format version of Valkey 9, whose form is written. */
+/** The format version of Valkey 9, whose form DUMP writes. */
 export const EXPIRING_HASH_VERSION = 80;
-
-/** Returns the type and the value. */
-export function* writeExpiringHash(encoded: Uint8Array): Paced<Uint8Array> {
-  const fields = yield* mapPaced(eachFieldIn(encoded), (field) => field);
-  const writer = new ByteWriter().uint8(EXPIRING_HASH_TYPES.valkey).raw(lengthBytes(fields.length));
-  yield* forEachPaced(fields, ({ name, value, expiresAtMs = -1 }) => {
-    writer.raw(lengthBytes(name.length)).raw(name).raw(lengthBytes(value.length)).raw(value).int64(BigInt(expiresAtMs));
-  });
-  return writer.written();
-}
 
 export function* readExpiringHash(body: DumpReader, type: number): Paced<readonly Field[]> {
   const time = (): number => Number(body.take(8).readBigInt64LE());

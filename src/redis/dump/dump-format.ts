@@ -5,38 +5,21 @@
  *   dump   := type(1 byte) value version(2 bytes) checksum(8 bytes)                                              (little-endian)
  *   value  := string | count(length) element* | list(string)          depending on the type. An element is a string; two for a hash; string and score for a sorted set
  */
-import { ByteWriter } from '../../base/byte-writer.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import type { Collection } from '../../store/collection.js';
-import { type Field, FieldCursor } from '../../store/hashes/fields.js';
-import { copyBytes } from '../../store/segments/record.js';
-import { type Element, elementsIn, fieldsOfNew } from '../../types/elements.js';
-import { doubleText } from '../resp/doubles.js';
+import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import { type Element, fieldsOfNew } from '../../types/elements.js';
 import { Crc64 } from './crc64.js';
-import {
-  EXPIRING_HASH_TYPES,
-  EXPIRING_HASH_VERSION,
-  readExpiringHash,
-  writeExpiringHash,
-} from './dump-expiring-hashes.js';
-import { readStream, STREAM_TYPES, streamVersionOf, writeStream } from './dump-streams.js';
-import {
-  badFormat,
-  DumpError,
-  DumpReader,
-  INFINITE_SCORES,
-  inList,
-  lengthBytes,
-  lengthOfLength,
-  scoreIn,
-  unpack,
-  writeLength,
-} from './dump-strings.js';
+import { EXPIRING_HASH_TYPES, EXPIRING_HASH_VERSION, readExpiringHash } from './dump-expiring-hashes.js';
+import { readStream, STREAM_TYPES, streamVersionOf } from './dump-streams.js';
+import { badFormat, DumpError, DumpReader, inList, lengthBytes, scoreIn, unpack } from './dump-strings.js';
 import { itemsOfIntset, itemsOfListpack, itemsOfZiplist, itemsOfZipmap } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
+import { RdbWriter } from './rdb-writer.js';
+import { ENCODINGS, writeValue } from './write-values.js';
 
 export { DumpError };
 
@@ -64,13 +47,14 @@ export function encodeCollectionDump(of: Collection, fields: Uint8Array): Buffer
 }
 
 /** The size of a piece: a few milliseconds of work, even before the code is JIT-compiled. */
-const FIELDS_A_PIECE = 5_000;
 const CHECKED_BYTES_A_PIECE = 128 * 1024;
 
 /** Incrementally builds the dump of a string, or of a collection in the encoding of fields.ts. */
 export function* dumpInPieces(of: Collection | undefined, value: Uint8Array): Generator<undefined, Buffer, undefined> {
-  const dump =
-    of === undefined ? writeString(value) : of === 'hash' ? yield* writeHash(value) : yield* writeElements(of, value);
+  const out = new RdbWriter(value.length + 2 * FOOTER_BYTES);
+  yield* writeValue(out, of === undefined ? value : { of, fields: () => eachFieldIn(value) }, ENCODINGS.dump);
+  const { buffer, length } = out.skip(FOOTER_BYTES).finishView();
+  const dump = Buffer.from(buffer, 0, length);
   const end = dump.length - FOOTER_BYTES;
   const version = dump[0] === EXPIRING_HASH_TYPES.valkey ? EXPIRING_HASH_VERSION : VERSION;
   dump.writeUInt16LE(of === 'stream' ? streamVersionOf(dump[0]) : version, end);
@@ -100,58 +84,6 @@ export function* dumpOfParts(parts: readonly Uint8Array[]): Generator<undefined,
   }
   footer.writeBigUInt64LE(checksum.value, 2);
   return [head, ...parts, footer];
-}
-
-function writeString(value: Uint8Array): Buffer {
-  const head = [Uint8Array.of(TYPE.string), lengthBytes(value.length)];
-  return Buffer.concat([...head, value, new Uint8Array(FOOTER_BYTES)]);
-}
-
-function* writeHash(fields: Uint8Array): Generator<undefined, Buffer, undefined> {
-  const counted = new FieldCursor(fields);
-  let count = 0;
-  let bytes = 0;
-  while (counted.next()) {
-    if (counted.expiresAtMs < Infinity)
-      return Buffer.concat([yield* writeExpiringHash(fields), new Uint8Array(FOOTER_BYTES)]);
-    const [nameBytes, valueBytes] = [counted.valueStart - counted.nameStart, counted.end - counted.valueStart];
-    bytes += lengthOfLength(nameBytes) + nameBytes + lengthOfLength(valueBytes) + valueBytes;
-    if (++count % FIELDS_A_PIECE === 0) yield;
-  }
-  const countBytes = lengthBytes(count);
-  const dump = Buffer.allocUnsafeSlow(1 + countBytes.length + bytes + FOOTER_BYTES);
-  dump[0] = TYPE.hash;
-  dump.set(countBytes, 1);
-  const cursor = new FieldCursor(fields);
-  let at = 1 + countBytes.length;
-  for (let done = 1; cursor.next(); done++) {
-    at = writeLength(dump, at, cursor.valueStart - cursor.nameStart);
-    copyBytes(cursor.name, dump, at);
-    at = writeLength(dump, at + cursor.valueStart - cursor.nameStart, cursor.end - cursor.valueStart);
-    copyBytes(cursor.value, dump, at);
-    at += cursor.end - cursor.valueStart;
-    if (done % FIELDS_A_PIECE === 0) yield;
-  }
-  return dump;
-}
-
-/** Writes a collection other than a hash. Scores use Redis's original text form, which every version reads. */
-function* writeElements(of: Exclude<Collection, 'hash'>, fields: Uint8Array): Generator<undefined, Buffer, undefined> {
-  if (of === 'stream') return Buffer.concat([...(yield* writeStream(fields)), new Uint8Array(FOOTER_BYTES)]);
-  const elements = yield* elementsIn(of, fields);
-  const writer = new ByteWriter().uint8(TYPE[of]).raw(lengthBytes(elements.length));
-  yield* forEachPaced(elements, ({ bytes, score }) => {
-    writer.raw(lengthBytes(bytes.length)).raw(bytes);
-    if (score !== undefined) writer.raw(scoreText(score));
-  });
-  const dump = writer.skip(FOOTER_BYTES).finishView();
-  return Buffer.from(dump.buffer, 0, dump.length);
-}
-
-function scoreText(score: number): Buffer {
-  for (const [sign, value] of INFINITE_SCORES) if (value === score) return Buffer.of(sign);
-  const text = doubleText(score);
-  return Buffer.from(String.fromCharCode(text.length) + text, 'latin1');
 }
 
 /**

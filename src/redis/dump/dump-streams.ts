@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes a stream in a dump (dump-format.ts). Numbers are encoded as lengths and an ID as two of them. A
+ * Decodes a stream in a dump (dump-format.ts). Numbers are encoded as lengths and an ID as two of them. A
  * raw ID has 16 bytes and a time has 8.
  *
  *   stream   := count (raw ID(string) node(string))* length last-ID [first-ID deleted-ID added] count group* [IDMP]
@@ -11,14 +11,14 @@
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
-import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import type { Field } from '../../store/hashes/fields.js';
 import { MemoryFields } from '../../types/fields.js';
 import { type Entry, Stream } from '../../types/stream.js';
 import type { Consumer } from '../../types/stream-consumers.js';
 import type { Group } from '../../types/stream-group.js';
-import { idBytes, idIn, idOf, MAX_HALF, MAX_ID, msOf } from '../../types/stream-id.js';
-import { badFormat, type DumpReader, inList, lengthBytes } from './dump-strings.js';
-import { encodeListpack, itemsOfListpack } from './packed-lists.js';
+import { idIn, idOf, MAX_HALF, msOf } from '../../types/stream-id.js';
+import { badFormat, type DumpReader, inList } from './dump-strings.js';
+import { itemsOfListpack } from './packed-lists.js';
 
 /** The stream type bytes of Redis 5, 7.0, 7.2, 8.6 and 8.8. */
 export const STREAM_TYPES = {
@@ -32,97 +32,8 @@ export const STREAM_TYPES = {
 export const streamVersionOf = (type: number | undefined): number => (type === STREAM_TYPES.first ? 9 : 10);
 
 const ID_BYTES = 16;
-const ENTRIES_A_NODE = 100;
-const NODES_A_PIECE = 10;
 const DELETED = 1n;
 const HAS_FIELDS_OF_NODE = 2n;
-
-/** Returns whether the stream has counters that a reader could not derive from the Redis 5 encoding, which has none. */
-function needsCounters(stream: Stream): boolean {
-  if (stream.added !== stream.length || stream.deletedId !== 0n) return true;
-  for (const name of stream.groupNames) {
-    const group = stream.group(name);
-    if (group !== undefined && group.entriesRead !== stream.entriesUpTo(group.lastId)) return true;
-  }
-  return false;
-}
-
-/**
- * Incrementally builds the parts of a stream's dump from the type byte on, in the oldest encoding that loses nothing.
- * @param fields The fields in the encoding of fields.ts.
- */
-export function* writeStream(fields: Uint8Array): Generator<undefined, readonly Uint8Array[], undefined> {
-  const stream = new Stream(yield* MemoryFields.of(eachFieldIn(fields)));
-  const nodes = Math.ceil(stream.length / ENTRIES_A_NODE);
-  const hasCounters = needsCounters(stream);
-  const parts = [Uint8Array.of(hasCounters ? STREAM_TYPES.withCounts : STREAM_TYPES.first), lengthBytes(nodes)];
-  for (let node = 1, from = 0n; node <= nodes; node++) {
-    const entries = yield* stream.range(from, MAX_ID, ENTRIES_A_NODE);
-    parts.push(...nodeOf(entries));
-    from = (entries.at(-1)?.id ?? MAX_ID) + 1n;
-    if (node % NODES_A_PIECE === 0) yield;
-  }
-  parts.push(lengthBytes(stream.length), ...nameOf(stream.lastId));
-  if (hasCounters) {
-    const firstId = stream.firstId();
-    parts.push(...nameOf(firstId), ...nameOf(stream.deletedId), longOf(BigInt(stream.added)));
-  }
-  parts.push(lengthBytes(stream.groupNames.length));
-  for (const name of stream.groupNames) {
-    const group = stream.group(name);
-    if (group !== undefined) parts.push(...stringOf(name), yield* bytesOfGroup(group, hasCounters));
-  }
-  return parts;
-}
-
-function nodeOf(entries: readonly Entry[]): readonly Uint8Array[] {
-  const base = entries[0]?.id ?? 0n;
-  const fields = entries[0]?.content.filter((_, i) => i % 2 === 0) ?? [];
-  const items = entries.flatMap(({ id, content }) => {
-    const difference = [msOf(id) - msOf(base), id - base].map((half) => BigInt.asIntN(64, half));
-    return [0n, ...difference, BigInt(content.length / 2), ...content, BigInt(content.length + 4)];
-  });
-  const node = encodeListpack([BigInt(entries.length), 0n, BigInt(fields.length), ...fields, 0n, ...items]);
-  return [...stringOf(idBytes(base)), ...stringOf(node)];
-}
-
-function* bytesOfGroup(group: Group, hasCounters: boolean): Paced<Uint8Array> {
-  const pending = yield* group.findPending();
-  const consumers = yield* group.consumers.all();
-  const ownIds = new Map(consumers.map((consumer): [Consumer, Uint8Array[]] => [consumer, []]));
-  for (const { id, consumer } of pending) ownIds.get(consumer)?.push(idBytes(id));
-  return Buffer.concat([
-    ...nameOf(group.lastId),
-    ...(hasCounters ? [longOf(BigInt(group.entriesRead ?? MAX_HALF))] : []),
-    lengthBytes(pending.length),
-    ...pending.flatMap(({ id, deliveredMs, deliveries }) => [
-      idBytes(id),
-      timeOf(deliveredMs),
-      longOf(BigInt(deliveries)),
-    ]),
-    lengthBytes(consumers.length),
-    ...consumers.flatMap((consumer) => {
-      const own = ownIds.get(consumer) ?? [];
-      return [...stringOf(consumer.name), timeOf(consumer.seenMs), lengthBytes(own.length), ...own];
-    }),
-  ]);
-}
-
-const stringOf = (bytes: Uint8Array): readonly Uint8Array[] => [lengthBytes(bytes.length), bytes];
-const nameOf = (id: bigint): readonly Uint8Array[] => [longOf(msOf(id)), longOf(id & MAX_HALF)];
-
-function longOf(value: bigint): Uint8Array {
-  if (value < 2n ** 32n) return lengthBytes(Number(value));
-  const bytes = Buffer.alloc(9, 0x81);
-  bytes.writeBigUInt64BE(value, 1);
-  return bytes;
-}
-
-function timeOf(ms: number): Uint8Array {
-  const bytes = Buffer.alloc(8);
-  bytes.writeBigInt64LE(BigInt(ms));
-  return bytes;
-}
 
 /**
  * Decodes a stream into the store's fields.

@@ -8,6 +8,7 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { finished } from '../../base/paced.js';
 import { parseDouble } from '../resp/doubles.js';
 import { BrokenList, type itemsOfListpack } from './packed-lists.js';
+import { RdbWriter } from './rdb-writer.js';
 
 /** Reports an invalid dump. The message is sent to the client. */
 export class DumpError extends Error {}
@@ -135,27 +136,7 @@ export const INTEGER_BYTES: ReadonlyMap<number, number> = new Map([
 ]);
 
 export function lengthBytes(length: number): Uint8Array {
-  const bytes = new Uint8Array(lengthOfLength(length));
-  writeLength(bytes, 0, length);
-  return bytes;
-}
-
-export const lengthOfLength = (length: number): number => (length < 1 << 6 ? 1 : length < 1 << 14 ? 2 : 5);
-
-/** @returns The offset after the length. */
-export function writeLength(target: Uint8Array, at: number, length: number): number {
-  if (length < 1 << 6) {
-    target[at] = length;
-    return at + 1;
-  }
-  if (length < 1 << 14) {
-    target[at] = 0x40 | (length >> 8);
-    target[at + 1] = length & 0xff;
-    return at + 2;
-  }
-  target[at] = 0x80;
-  for (let i = 1; i <= 4; i++) target[at + i] = length >>> (8 * (4 - i));
-  return at + 5;
+  return new RdbWriter(0).count(length).finish();
 }
 
 /** Returns the size of a length, given its first byte, or Infinity if no length begins with it. */

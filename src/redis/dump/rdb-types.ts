@@ -19,3 +19,22 @@ export const TYPE = {
   'set as listpack': 20,
   array: 28,
 } as const;
+
+export const OPCODE = {
+  /** An eviction statistic of Redis Enterprise. */
+  ramLru: 107,
+  /** An unfinished slot import in Valkey, and a module's metadata for the next key in Redis. */
+  slotImportOrKeyMetadata: 243,
+  slotInfo: 244,
+  moduleAux: 247,
+  idle: 248,
+  frequency: 249,
+  aux: 250,
+  resizeDatabase: 251,
+  expiryMs: 252,
+  expirySeconds: 253,
+  selectDatabase: 254,
+  end: 255,
+} as const;
+
+export const FIELD_EXPIRY_AUX = 'dcache-field-expiry';

@@ -15,32 +15,14 @@ import { decodeValue, type DumpedValue } from './dump-format.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
 import { badFormat, DumpError, DumpReader } from './dump-strings.js';
 import { RdbInput, type Reading } from './rdb-input.js';
-import { TYPE } from './rdb-types.js';
+import { FIELD_EXPIRY_AUX, OPCODE, TYPE } from './rdb-types.js';
 import { moduleNameIn, REDIS_VALUES, skipModuleItems, VALKEY_VALUES } from './skip-values.js';
 
 export const RDB_MAGIC = /^(?:REDIS(\d{4})|VALKEY(\d{3}))/;
 const MAGIC_BYTES = 9;
 const FIRST_VERSION_WITH_CHECKSUM = 5;
-const FIELD_EXPIRY_AUX = 'dcache-field-expiry';
 /** Limits the decompressed bytes of one value. */
 const MAX_UNPACKED_BYTES = 2 ** 32 - 1;
-
-const OPCODE = {
-  /** An eviction statistic of Redis Enterprise. */
-  ramLru: 107,
-  /** An unfinished slot import in Valkey, and a module's metadata for the next key in Redis. */
-  slotImportOrKeyMetadata: 243,
-  slotInfo: 244,
-  moduleAux: 247,
-  idle: 248,
-  frequency: 249,
-  aux: 250,
-  resizeDatabase: 251,
-  expiryMs: 252,
-  expirySeconds: 253,
-  selectDatabase: 254,
-  end: 255,
-} as const;
 
 export interface RdbKey {
   readonly type: 'key';

@@ -14,6 +14,7 @@ import { Remarks } from '../backup/remarks.js';
 import { Pace } from '../exec/pacing.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
+import { FIELD_EXPIRY_AUX, OPCODE } from './rdb-types.js';
 import { RdbWriter } from './rdb-writer.js';
 import { needsActiveTimes } from './write-streams.js';
 import { type CollectionSource, ENCODINGS, type ValueSource, writeValue } from './write-values.js';
@@ -59,8 +60,6 @@ const MAGIC: Readonly<Record<RdbFormat, string>> = {
   'redis7.4': 'REDIS0012',
   valkey9: 'VALKEY080',
 };
-const OPCODE = { aux: 250, expiryMs: 252, selectDb: 254, end: 255 } as const;
-const FIELD_EXPIRY_AUX = 'dcache-field-expiry';
 const CHUNK_BYTES = 128 * 1024;
 
 /** Yields the file in time slices. Each chunk is borrowed until the next is requested. */
@@ -102,7 +101,7 @@ function* writeKeys(
       continue;
     }
     const { database, name, expiresAtMs, value } = key;
-    if (database !== selected) out.uint8(OPCODE.selectDb).count((selected = database));
+    if (database !== selected) out.uint8(OPCODE.selectDatabase).count((selected = database));
     const isSmall = value instanceof Uint8Array;
     if (!isSmall && format === 'redis7') {
       if (value.of === 'hash' && value.count === undefined && (yield* writeFieldExpiry(out, value)))

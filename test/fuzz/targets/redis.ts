@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { finished } from '../../../src/base/paced.js';
-import { readExpiringHash, writeExpiringHash } from '../../../src/redis/dump/dump-expiring-hashes.js';
+import { readExpiringHash } from '../../../src/redis/dump/dump-expiring-hashes.js';
+import { encodeCollectionDump } from '../../../src/redis/dump/dump-format.js';
 import { DumpError, DumpReader } from '../../../src/redis/dump/dump-strings.js';
 import { encodeFields, fieldsIn } from '../../../src/store/hashes/fields.js';
 import fc from 'fast-check';
@@ -97,7 +98,7 @@ export const REDIS_TARGETS: readonly Target[] = [
     group: 'redis',
     specimens: fc
       .array(fc.record({ name: someBytes, value: someBytes, expiresAtMs: fc.integer({ min: 1 }) }), { minLength: 1 })
-      .map((fields) => finished(writeExpiringHash(encodeFields(fields))).slice()),
+      .map((fields) => Uint8Array.from(encodeCollectionDump('hash', encodeFields(fields)).subarray(0, -10))),
     read(input) {
       const body = new DumpReader(Buffer.from(input.subarray(1)), 1 << 20);
       const fields = finished(readExpiringHash(body, input[0] ?? 0));
