@@ -7,8 +7,10 @@ import { resolveConfig } from '../../src/node/config.js';
 import { describeNode } from '../../src/node/redis-node.js';
 import type { NodeOptions } from '../../src/node/node-options.js';
 import type { NodePlane } from '../../src/node/node-plane.js';
-import { FakeCache } from '../support/fake-cache.js';
+import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { newPubSub } from '../support/fake-pubsub.js';
+import { NodeBackups } from '../../src/node/backup/node-backups.js';
+import { PLAIN } from '../../src/security/dialer.js';
 
 const TLS = { tlsCert: 'n1.pem', tlsKey: 'n1-key.pem', tlsCa: 'ca.pem' };
 
@@ -28,7 +30,21 @@ test.each<[string, NodeOptions, boolean]>([
   const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')));
   const scripts = new NodeScripts(NULL_LOGGER);
   const [registry] = fakeRegistries();
-  const parts = { config, plane, service, scripts, registry, pubSub: newPubSub(service.topology), runId: '' };
+  const parts = {
+    config,
+    plane,
+    service,
+    scripts,
+    registry,
+    pubSub: newPubSub(service.topology),
+    backups: new NodeBackups({
+      dataFolder: 'data',
+      dialer: PLAIN,
+      report: () => NO_ADMIN.clusterReport(),
+      logger: NULL_LOGGER,
+    }),
+    runId: '',
+  };
   const { servesUsersOnly } = describeNode(parts, config.redis?.listen ?? '', { serverMode: 'standalone' });
   expect(servesUsersOnly).toBe(isForUsers);
 });

@@ -19,6 +19,7 @@ import { KeyWatch } from '../../../../src/store/watch/key-watch.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
 import { FakePartition } from './fake-partition.js';
 import { pendingRequest } from '../../../support/callers.js';
+import { TransactionGate } from '../../../../src/actors/data/transaction-gate.js';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** Of the key `k` unless `changed` says otherwise. */
@@ -51,6 +52,7 @@ export interface Tracked {
 export const ONLY_PARTITION: TransactionDeps = {
   partition: 0,
   epoch: 1,
+  gate: new TransactionGate(),
   routes: { numberOf: () => 0, send: () => Promise.reject(new Error('there is only one partition')) },
   metrics: NULL_METRICS,
   wallMs: () => 0,
