@@ -125,7 +125,7 @@ export class RpcServer {
     const reply = plane.tryFastRead(request);
     if (reply === undefined || reply.type === 'rejected') return undefined;
     const ms = this.counts.onAnswered(request.type, 'OK', startedAtMs);
-    if (!forwarded) this.activity.onReply(request, reply, ms, authContext.address);
+    if (!forwarded) this.activity.onReply(request, reply, ms, authContext.slowLogAddress);
     return reply;
   }
 
@@ -170,7 +170,7 @@ export class RpcServer {
     }
     if (this.refuses(authContext, request, caller)) return;
     const current = this.inCurrentForm(request);
-    const asked = this.outcomes.begin(current, caller, forwarded ? undefined : authContext.address, 0);
+    const asked = this.outcomes.begin(current, caller, forwarded ? undefined : authContext.slowLogAddress, 0);
     // Between nodes, cursors travel as the data plane has them.
     if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), asked, authContext);
     else this.plane.ask(current, requestTimeout(timeoutMs), forwarded, asked);
@@ -197,7 +197,7 @@ export class RpcServer {
     const current = this.inCurrentForm(request);
     if (isScripted(request) && request.requests.length > 1 && !this.areTogether(request.requests.map(({ key }) => key)))
       this.activity.spanningKeys.onRequest(request);
-    const asked = this.outcomes.begin(current, caller, authContext.address, FIRST_PAUSE_MS);
+    const asked = this.outcomes.begin(current, caller, authContext.slowLogAddress, FIRST_PAUSE_MS);
     this.plane.ask(current, patienceWith(current), false, asked);
   }
 
@@ -239,13 +239,12 @@ export class RpcServer {
    * Counts the keys. It retries like `executeWithRetry`.
    * @param partitions Restricts the count to these partitions.
    */
-  async countKeys(authContext: AuthContext, partitions?: readonly number[]): Promise<KeyCounts> {
+  async countKeys(authContext: AuthContext, partitions?: readonly number[], onlyExpiring = false): Promise<KeyCounts> {
+    const count = { type: 'count', ...(onlyExpiring && { onlyExpiring }) } as const;
     const isWhole = partitions === undefined || this.topology.current.mode !== 'ecc';
     let [keys, marked] = [0, NONE_MARKED];
     if (isWhole && partitions?.length === 0) return { keys, marked };
-    const requests: KvRequest[] = isWhole
-      ? [{ type: 'count' }]
-      : partitions.map((partition) => ({ type: 'count', partition }));
+    const requests: KvRequest[] = isWhole ? [count] : partitions.map((partition) => ({ ...count, partition }));
     const answers = await Promise.all(requests.map((request) => this.executeWithRetry(authContext, request)));
     for (const answer of answers) {
       if (answer.type !== 'count') throw new DcacheError('INTERNAL', `a count was answered by ${answer.type}`);

@@ -40,6 +40,30 @@ export const METRICS = {
     help: "Completed gets of this node's clients, by result: hit or miss.",
     labels: ['result'],
   },
+  redisCommands: {
+    type: 'counter',
+    name: 'dcache_redis_commands_total',
+    help: 'Completed Redis commands, by the name that the client sent.',
+    labels: ['command'],
+  },
+  redisCommandTime: {
+    type: 'counter',
+    name: 'dcache_redis_command_seconds_total',
+    help: 'Time until Redis commands were answered, without the time blocked on a key.',
+    labels: ['command'],
+  },
+  connectedClients: {
+    type: 'gauge',
+    name: 'dcache_connected_clients',
+    help: 'Client connections of all protocols.',
+    labels: [],
+  },
+  expirations: {
+    type: 'counter',
+    name: 'dcache_expirations_total',
+    help: 'Expired keys that this node removed as a primary or leader.',
+    labels: [],
+  },
   requestsInFlight: {
     type: 'gauge',
     name: 'dcache_requests_in_flight',
@@ -281,7 +305,7 @@ export const METRICS = {
   evictions: {
     type: 'counter',
     name: 'dcache_evictions_total',
-    help: 'Keys that this node evicted as a primary; ecc mode.',
+    help: 'Keys that this node evicted as a primary or leader.',
     labels: [],
   },
   movedBytes: {

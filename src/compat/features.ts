@@ -83,6 +83,8 @@ export const FEATURE_VERSIONS = {
   valkey9Commands: 9,
   /** Every node takes part in backups (actors/data/capture.ts). */
   capture: 9,
+  /** Every node counts the keys that have a TTL. */
+  expiringCounts: 9,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -1,13 +1,18 @@
 /** Samples the node's activity every few seconds and keeps a day of samples. */
 import type { DataPlane } from '../actors/data/data-plane.js';
+import { errorFields, type Logger } from '../base/log.js';
+import type { Counter } from '../base/metrics.js';
+import type { Paced } from '../base/paced.js';
 import type { MetricsRecorder } from '../metrics/recorder.js';
 import type { Activity } from '../reports/activity/activity.js';
 import { ClusterEvents } from '../reports/activity/cluster-events.js';
 import { type Connected, countClients } from '../reports/activity/connected-clients.js';
 import { type ActivitySample, keptSamples, type NodeActivity } from '../reports/activity/node-activity.js';
 import { BUSY_SPANS, SPAN_MS } from '../reports/status/overview.js';
+import { advanceTallies } from '../store/segments/expiring-keys.js';
 import { LargestValues } from '../store/segments/largest-values.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
+import { BackgroundPass } from './background-pass.js';
 
 const MOST_BUSY_KEYS = 32;
 
@@ -15,11 +20,15 @@ export class ActivityWatch {
   private readonly nodeId: string;
   private readonly activity: Activity;
   private readonly metrics: MetricsRecorder;
-  private readonly plane: Pick<DataPlane, 'stores' | 'storeStats'>;
+  private readonly plane: Pick<DataPlane, 'stores' | 'storeStats' | 'currentView'>;
   private readonly connected: () => readonly Connected[];
   /** The log of cluster events, which callers must notify. */
   readonly events = new ClusterEvents();
   private readonly largest = new LargestValues();
+  private readonly largestPass: BackgroundPass;
+  private readonly tallyPass: BackgroundPass;
+  private readonly expirations: Counter;
+  private readonly raftEvictions: Counter;
   private samples: readonly ActivitySample[] = [];
   private taken = 0;
   private takenAtMs = performance.now();
@@ -32,9 +41,17 @@ export class ActivityWatch {
     nodeId: string,
     activity: Activity,
     metrics: MetricsRecorder,
-    plane: Pick<DataPlane, 'stores' | 'storeStats'>,
+    plane: Pick<DataPlane, 'stores' | 'storeStats' | 'currentView'>,
     connected: () => readonly Connected[],
+    logger: Logger,
   ) {
+    const onFailed = (error: unknown): void =>
+      logger.warn(errorFields(error), 'a statistics pass over the keys failed');
+    this.largestPass = new BackgroundPass(() => this.largest.pass(() => plane.stores), onFailed);
+    this.tallyPass = new BackgroundPass(() => this.tally(), onFailed);
+    metrics.gauge('connectedClients', {}, () => connected().length);
+    this.expirations = metrics.counter('expirations', {});
+    this.raftEvictions = metrics.counter('evictions', {});
     this.connected = connected;
     this.nodeId = nodeId;
     this.activity = activity;
@@ -53,6 +70,18 @@ export class ActivityWatch {
 
   stop(): void {
     clearTimeout(this.timer);
+    this.largestPass.stop();
+    this.tallyPass.stop();
+  }
+
+  /** Counts a key that this node's store has removed by itself. */
+  onRemoved(reason: 'expire' | 'evict', isRaftMode: boolean): void {
+    this.activity.totals[reason === 'expire' ? 'expiredKeys' : 'evictedKeys']++;
+    // Metrics are summed over the nodes, and in raft mode all of them remove the key.
+    if (isRaftMode && this.plane.currentView?.role !== 'leader') return;
+    if (reason === 'expire') this.expirations.add();
+    // In ecc mode each group counts its evictions.
+    else if (isRaftMode) this.raftEvictions.add();
   }
 
   /** @param withinMs Returns only samples from the last this many ms, or all if 0. */
@@ -60,6 +89,7 @@ export class ActivityWatch {
     const nowMs = Date.now();
     const sinceMs = withinMs === 0 ? 0 : nowMs - withinMs;
     const { nodeId, activity, samples } = this;
+    this.largestPass.maybeStart();
     return {
       nodeId,
       nowMs,
@@ -67,7 +97,7 @@ export class ActivityWatch {
       slow: activity.slowRequests.all,
       busiest: activity.busyKeys.busiest,
       spanning: activity.spanningKeys.busiest,
-      largest: this.largest.look(this.plane.stores, Math.random),
+      largest: this.largest.largest(this.plane.stores),
       clients: countClients(this.connected()),
       events: this.events.all,
     };
@@ -87,12 +117,23 @@ export class ActivityWatch {
       keys,
       bytes,
       residentBytes: ownResidentBytes(),
+      nodesUp: this.plane.currentView?.up,
       evictions: this.newEvictions(),
       ...this.activity.takeTotals(),
     };
+    this.activity.totals.peakBytes = Math.max(this.activity.totals.peakBytes, bytes);
+    this.tallyPass.maybeStart();
     this.samples = keptSamples([...this.samples, sample], endMs);
     if (++this.taken % BUSY_SPANS === 0)
       for (const keys of [this.activity.busyKeys, this.activity.spanningKeys]) keys.turn(MOST_BUSY_KEYS);
+  }
+
+  /** Keeps the counts of expiring keys current, so that INFO finds little left to do. */
+  private *tally(): Paced<void> {
+    for (const store of this.plane.stores) {
+      do yield;
+      while (this.plane.stores.includes(store) && !advanceTallies(store));
+    }
   }
 
   private newEvictions(): number {

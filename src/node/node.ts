@@ -203,7 +203,15 @@ export class Node {
     });
     this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false));
     const { service } = this;
-    this.activity = new ActivityWatch(config.nodeId, service.activity, this.metrics, store, () => this.connected);
+    this.activity = new ActivityWatch(
+      config.nodeId,
+      service.activity,
+      this.metrics,
+      store,
+      () => this.connected,
+      logger,
+    );
+    watch.onRemoved = (reason) => this.activity.onRemoved(reason, config.ecc === undefined);
     const control = (): ActorRef<ControlActor> | undefined => this.control?.ref;
     this.commitGauge = new CommitGauge(this.metrics, store, control, logger);
     const redisAddress = (): string => this.redisAddress;

@@ -3,10 +3,10 @@
  * nodes.
  */
 import type { AuthContext } from '../service/access.js';
-import { type NodeActivity, visibleTo } from '../reports/activity/node-activity.js';
+import { type NodeActivity, SampleHistory, visibleTo } from '../reports/activity/node-activity.js';
 import type { ClusterAdmin } from '../service/cluster-admin.js';
 import type { ClusterReport } from '../reports/cluster-report.js';
-import { FINDINGS_MS, overviewOf, type Overview } from '../reports/status/overview.js';
+import { FINDINGS_MS, overviewOf, type Overview, SPAN_MS } from '../reports/status/overview.js';
 import { endpointsFlag, typedBy, type ConnectionArguments } from '../reports/status/typed-commands.js';
 
 const KEPT_MS = 900;
@@ -25,6 +25,7 @@ interface Round {
 export class Overviews {
   private readonly admin: Pick<ClusterAdmin, 'clusterReport' | 'clusterActivity'>;
   private readonly connectionArguments: ConnectionArguments;
+  private readonly history = new SampleHistory();
   private last: Round | undefined;
 
   /** @param connectionArguments The arguments for commands run on this node's machine. */
@@ -42,7 +43,10 @@ export class Overviews {
     const { program, flags } = this.connectionArguments;
     const connectionArguments = { program, flags: `${flags}${endpointsFlag(report.nodes)}` };
     const visible = activity.map((node) => visibleTo(authContext, node));
-    return overviewOf(report, visible, Date.now(), (text) => typedBy(connectionArguments, text));
+    // Samples end near the multiples of a span, so a cut between those never splits the samples of one span.
+    const fromMs = (Math.floor((sinceMs - AGAIN_MS) / SPAN_MS) + 0.5) * SPAN_MS;
+    const history = this.history.merge(activity, fromMs, Date.now());
+    return overviewOf(report, visible, Date.now(), (text) => typedBy(connectionArguments, text), history);
   }
 
   private ask(sinceMs: number): Round['answers'] {

@@ -82,6 +82,9 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     get usedMemoryBytes() {
       return plane.storeStats.bytes;
     },
+    get storeStats() {
+      return plane.storeStats;
+    },
     get residentMemoryBytes() {
       return ownResidentBytes();
     },

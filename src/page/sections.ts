@@ -236,15 +236,16 @@ export function largest({ largest: all }: Pick<Overview, 'largest'>): readonly C
 
 export function slow({ slow: all }: Pick<Overview, 'slow'>): readonly Child[] {
   if (all.length === 0) return [element('p', {}, 'No request took 10 ms or longer.')];
-  const rows = all.map(({ atMs, ms: time, type, key, nodeId, code }) => [
+  const rows = all.map(({ atMs, ms: time, type, key, client, nodeId, code }) => [
     clock(atMs),
     ms(time),
     type,
     key,
+    client,
     nodeId,
     code,
   ]);
-  const head = ['time', 'duration', 'request', 'key', 'entry node', 'result'];
+  const head = ['time', 'duration', 'request', 'key', 'client', 'entry node', 'result'];
   return [table('Slow requests', head, rows, head.slice(2), EXPLAINED)];
 }
 

@@ -132,6 +132,8 @@ export interface AuthContextOptions {
   readonly port?: number | undefined;
   /** Whether all clients are refused while there are no users. */
   readonly needsUser?: boolean;
+  /** Whether the listener puts the client's commands in the slow log, in place of their requests to the store. */
+  readonly logsCommands?: boolean;
 }
 
 /** The user that a client has logged in as. */
@@ -144,6 +146,8 @@ interface Login {
 export class AuthContext {
   /** The peer's address, with its port if that is known. */
   readonly address: string;
+  /** The same, or null if the requests stay out of the slow log. */
+  readonly slowLogAddress: string | null;
   private readonly access: Access;
   private readonly options: AuthContextOptions;
   private login: Login | undefined;
@@ -153,6 +157,7 @@ export class AuthContext {
     this.options = options;
     const { from, port } = options;
     this.address = port === undefined ? from : `${from.includes(':') ? `[${from}]` : from}:${port}`;
+    this.slowLogAddress = options.logsCommands === true ? null : this.address;
   }
 
   /** The peer's address, or empty for internal requests. */

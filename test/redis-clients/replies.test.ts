@@ -8,6 +8,7 @@ import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { testNearCache } from '../client/near/on-a-cluster.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { testSignals } from './signals.js';
 import { testAcrossNodes } from './across-nodes.js';
 import { SHAPES, someFollower, startUnhurried } from './redis-cluster.js';
 import { CONNECTION } from './scripts/connection.js';
@@ -47,7 +48,7 @@ const SCRIPTS = Object.entries({
 test('the scripts have every command', () => {
   const asked = new Set(SCRIPTS.flatMap(([, lines]) => lines.map(([line]) => line.split(' ')[0]?.toLowerCase())));
   // Says goodbye, or much that differs from node to node: tests of their own.
-  const others = ['quit', 'info', 'command', 'time'];
+  const others = ['quit', 'info', 'command', 'monitor', 'time'];
   for (const { name, group } of COMMANDS.values()) if (group === 'pubsub') others.push(name);
   expect([...COMMANDS.keys()].filter((name) => !asked.has(name) && !others.includes(name))).toEqual([]);
 });
@@ -131,6 +132,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       }
     });
   });
+
+  testSignals(() => address);
 
   test('QUIT is answered, and the connection ends', async () => {
     const all = await connected((socket) => {

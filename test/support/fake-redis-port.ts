@@ -49,6 +49,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     isLoading: false,
     logsWrites: false,
     syncsWrites: false,
+    storeStats: { keys: 0, bytesFor: {} },
     usedMemoryBytes: 0,
     residentMemoryBytes: 0,
     copies: 1,

@@ -41,7 +41,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   // The RPC server's.
   counting: Counting | undefined;
   /** The client's address. Undefined for a forwarded request, since the forwarding node has recorded it. */
-  from: string | undefined;
+  from: string | null | undefined;
   /** The arrival time, by performance.now(). */
   askedAtMs = 0;
   /** The backoff before the next retry. 0 means that the client retries by itself. */

@@ -51,7 +51,12 @@ export class Outcomes implements Counting {
    * @param from Undefined for a request forwarded by another node.
    * @param pauseMs The backoff before a retry, or 0 for no retry.
    */
-  begin(request: KvRequest, caller: Caller<KvAnswer>, from: string | undefined, pauseMs: number): PendingRequest {
+  begin(
+    request: KvRequest,
+    caller: Caller<KvAnswer>,
+    from: string | null | undefined,
+    pauseMs: number,
+  ): PendingRequest {
     const pending = pendingOf(request, caller);
     pending.counting = this;
     pending.from = from;

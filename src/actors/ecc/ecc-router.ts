@@ -176,7 +176,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const { length: partitions } = this.routes;
     const ask: Ask = (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()));
     try {
-      if (request.type === 'count') pending.done(await countAll(partitions, ask));
+      if (request.type === 'count') pending.done(await countAll(partitions, ask, request));
       else if (request.type === 'scan') pending.done(await scanAll(partitions, request, ask));
       else if (request.type === 'flush') {
         pending.mayHaveApplied = true;
@@ -273,8 +273,12 @@ export type Ask = (request: KvRequest) => Promise<KvReply>;
  *
  *   scan cursor := partition number(2 bytes, big-endian) cursor of its store      empty: start from the beginning
  */
-export async function countAll(partitions: number, ask: Ask): Promise<KvReply> {
-  const replies = await Promise.all(eachPartition(partitions, (partition) => ask({ type: 'count', partition })));
+export async function countAll(
+  partitions: number,
+  ask: Ask,
+  request: Extract<KvRequest, { type: 'count' }> = { type: 'count' },
+): Promise<KvReply> {
+  const replies = await Promise.all(eachPartition(partitions, (partition) => ask({ ...request, partition })));
   let keys = 0;
   let marked = NONE_MARKED;
   for (const reply of replies) {

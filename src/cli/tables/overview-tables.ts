@@ -51,14 +51,15 @@ export function overviewTables(overview: Overview, room: number, lines: number):
       busiest.map(({ key, perSecond, share }) => [legible(key, LONGEST_KEY), rate(perSecond), percent(share)]),
     ),
     list(
-      ['slow request', 'duration', 'time', 'node', 'key', 'result'],
-      slow.map(({ type, ms, atMs, nodeId, key, code }) => [
+      ['slow request', 'duration', 'time', 'node', 'key', 'result', 'client'],
+      slow.map(({ type, ms, atMs, nodeId, key, code, client }) => [
         type,
         time(ms),
         clock(atMs),
         nodeId,
         legible(key, LONGEST_KEY),
         code,
+        client,
       ]),
     ),
     list(

@@ -74,7 +74,11 @@ export function readRequest(wire: WireRequest | undefined): KvRequest {
       return { type: 'scan', prefix, cursor, withValues, ...hashes, limit, ...onlyPartition(partition) };
     }
     case 'count':
-      return { type: 'count', ...onlyPartition(wire.value.partition) };
+      return {
+        type: 'count',
+        ...onlyPartition(wire.value.partition),
+        ...(wire.value.onlyExpiring === true && { onlyExpiring: true }),
+      };
     case 'flush': {
       const { partition, database } = wire.value;
       return { type: 'flush', ...onlyPartition(partition), ...(database === undefined ? {} : { database }) };
@@ -239,7 +243,7 @@ function writeFields(request: KvRequest): WireRequest {
       return { $case: 'scan', value: { prefix, cursor, limit, withValues, withHashes, withFieldExpiry, partition } };
     }
     case 'count':
-      return { $case: 'count', value: { partition: request.partition } };
+      return { $case: 'count', value: { partition: request.partition, onlyExpiring: request.onlyExpiring } };
     case 'flush':
       return { $case: 'flush', value: { partition: request.partition, database: request.database } };
   }

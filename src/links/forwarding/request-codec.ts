@@ -69,6 +69,7 @@ const WITH_VALUES = 1;
 const ONE_PARTITION = 2;
 const WITH_HASHES = 4;
 const ONE_DATABASE = 8;
+const ONLY_EXPIRING = 16;
 
 /** Encodes a valid request, copying its key and value. A get's request for a pinned value is not encoded. */
 export function writeRequest(writer: ByteWriter, request: KvRequest): void {
@@ -148,7 +149,7 @@ export function writeRequest(writer: ByteWriter, request: KvRequest): void {
       return;
     }
     case 'count':
-      writer.uint8(request.partition === undefined ? 0 : ONE_PARTITION);
+      writer.uint8((request.partition === undefined ? 0 : ONE_PARTITION) | (request.onlyExpiring ? ONLY_EXPIRING : 0));
       if (request.partition !== undefined) writer.varint(request.partition);
       return;
     case 'flush': {
@@ -259,8 +260,14 @@ export function readRequest(reader: ByteReader): KvRequest {
       const hashes = (bits & WITH_HASHES) === 0 ? {} : ({ withHashes: true } as const);
       return { type: 'scan', prefix, cursor, limit, withValues, ...hashes, ...readPartition(reader, bits) };
     }
-    case REQUEST.count:
-      return { type: 'count', ...readPartition(reader, flags(reader, ONE_PARTITION)) };
+    case REQUEST.count: {
+      const bits = flags(reader, ONE_PARTITION | ONLY_EXPIRING);
+      return {
+        type: 'count',
+        ...readPartition(reader, bits),
+        ...((bits & ONLY_EXPIRING) !== 0 && { onlyExpiring: true }),
+      };
+    }
     case REQUEST.flush: {
       const bits = flags(reader, ONE_PARTITION + ONE_DATABASE);
       const partition = readPartition(reader, bits);

@@ -18,7 +18,8 @@ function describe(client: RedisClient): string {
   const { libraryVersion, lastCommand } = client;
   const [age, idle] = [connectedAtMs, askedAtMs].map((ms) => Math.floor((performance.now() - ms) / 1000));
   const queued = client.transaction?.queued.length ?? -1;
-  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flagsOf(client)} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
+  const [input, output] = client.buffered();
+  return `id=${id} addr=${address} laddr=${localAddress} fd=-1 name=${name} age=${age} idle=${idle} flags=${flagsOf(client)} db=${database} sub=${client.listensTo('channel')} psub=${client.listensTo('pattern')} ssub=${client.listensTo('shard')} multi=${queued} qbuf=${input} omem=${output} cmd=${lastCommand} user=${client.userName} redir=${redirectOf(client)} resp=${protocol} lib-name=${library} lib-ver=${libraryVersion}\n`;
 }
 
 function setInfo(client: RedisClient, args: readonly Buffer[]): Reply {

@@ -20,10 +20,11 @@ const MOST_INTEGERS = 512;
 /** The maximum size of one field of a listpack-encoded hash, including its lengths. */
 const LISTED_FIELD_BYTES = 2 * MOST_LISTED_BYTES + 2;
 
-const NO_FREQUENCY =
-  'ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.';
+/** Like Redis's LFU counter, the frequency is logarithmic and has eight bits. */
+const frequencyOf = (requests: number): number => Math.min(255, Math.round(10 * Math.log2(1 + requests)));
 
-function* look(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+/** @param requests The recent requests for the key, which only the node that was asked knows. */
+function* look(context: CommandContext, args: readonly Buffer[], requests?: number): Paced<Reply> {
   const subcommand = word(args, 0);
   if (subcommand === 'help' && args.length === 1) return helpOf(OBJECT_COMMAND);
   if (!['encoding', 'freq', 'idletime', 'refcount'].includes(subcommand)) {
@@ -38,7 +39,8 @@ function* look(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
       if (fieldCount === undefined) return encodingOf(context, key, valueBytes);
       return yield* collectionEncodingOf(context, key, of, valueBytes, fieldCount);
     case 'freq':
-      throw new CommandError(NO_FREQUENCY);
+      if (requests === undefined) throw new CommandError('ERR OBJECT FREQ is not available in a transaction or script');
+      return frequencyOf(requests);
     case 'refcount':
       return 1;
     default:
@@ -95,8 +97,12 @@ function hashEncodingOf(context: CommandContext, key: Uint8Array, valueBytes: nu
   return 'listpack';
 }
 
-function run({ requests, protocol }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
-  return requests.change(args[1] ?? arg(args, 0), 'read', (ask) => scatterGather(ask, look, args, protocol));
+function run({ requests, protocol, node }: RedisClient, args: readonly Buffer[]): Promise<Reply> {
+  const key = args[1] ?? arg(args, 0);
+  const recent = node.service.activity.busyKeys.requestsFor(key);
+  return requests.change(key, 'read', (ask) =>
+    scatterGather(ask, (context) => look(context, args, recent), args, protocol),
+  );
 }
 
 export const OBJECT_COMMAND: Command = toCommand('generic', {
@@ -107,8 +113,8 @@ export const OBJECT_COMMAND: Command = toCommand('generic', {
   since: '2.2.3',
   usage: 'ENCODING key | FREQ key | IDLETIME key | REFCOUNT key',
   summary:
-    'Returns the encoding that Redis would use. Access times and frequency are not tracked: IDLETIME is 0, ' +
-    'and FREQ is an error',
+    "Returns the encoding that Redis would use. FREQ grows with this node's requests for the key in the last 20 to " +
+    '40 seconds, and IDLETIME is 0',
   run,
   handler: look,
 });

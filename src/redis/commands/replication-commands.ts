@@ -43,18 +43,6 @@ function waitForDisks({ node, requests }: RedisClient, args: readonly Buffer[]):
   return requests.alone(() => Promise.resolve(node.syncsWrites ? [1, node.copies] : [0, 0]));
 }
 
-function latency(_: RedisClient, args: readonly Buffer[]): Reply {
-  switch (word(args, 0)) {
-    case 'latest':
-    case 'history':
-      return [];
-    case 'reset':
-      return 0;
-    default:
-      throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try LATENCY HELP.`);
-  }
-}
-
 function modules(_: RedisClient, args: readonly Buffer[]): Reply {
   if (word(args, 0) === 'list' && args.length === 1) return [];
   throw new CommandError('ERR modules are not supported');
@@ -90,15 +78,6 @@ const ROWS: readonly Omit<Command, 'group' | 'keys'>[] = [
       'Like WAIT, for copies on disk: it counts them in raft mode and with `--persist always`, and otherwise ' +
       'returns 0 and 0',
     run: waitForDisks,
-  },
-  {
-    name: 'latency',
-    arity: -2,
-    flags: ['admin', ...FLAGS],
-    since: '2.8.13',
-    usage: 'LATEST | HISTORY event | RESET [event [event ...]]',
-    summary: 'Records no events: use `SLOWLOG` and the metrics',
-    run: latency,
   },
   {
     name: 'module',

@@ -8,6 +8,7 @@ import { matchesGlob } from '../../base/glob.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import type { RedisClient, RedisNode } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
+import { peakBytesOf } from './monitoring-commands.js';
 import { changeSetting, evictionPolicy, maxMemory, settingsOf } from './settings.js';
 
 const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
@@ -129,8 +130,7 @@ export function introspectionCommands(table: ReadonlyMap<string, Command>, secti
       arity: -1,
       since: '1.0.0',
       usage: '[section [section ...]]',
-      summary:
-        'Returns information and statistics about this node. Keys with a TTL are not counted: `expires` is always 0',
+      summary: 'Returns information and statistics about this node',
       run: async (client, args) => ({
         type: 'text',
         text: await infoText(
@@ -222,6 +222,8 @@ function memory(node: RedisNode): Section {
   return {
     used_memory: used,
     used_memory_human: megabytes(used),
+    used_memory_peak: peakBytesOf(node),
+    used_memory_peak_human: megabytes(peakBytesOf(node)),
     used_memory_rss: resident,
     used_memory_rss_human: megabytes(resident),
     maxmemory: maxMemory(node),
@@ -244,10 +246,12 @@ function cpu(): Section {
  * if the counts are not available promptly.
  */
 async function keyspace(client: RedisClient): Promise<Section> {
-  const counted = client.countKeys().catch(() => []);
-  const counts = await Promise.race([counted, setTimeout(LONGEST_COUNT_MS, [], { ref: false })]);
+  const late = setTimeout(LONGEST_COUNT_MS, [], { ref: false });
+  const countsExpiring = client.node.service.features.expiringCounts;
+  const counted = Promise.all([client.countKeys(), countsExpiring ? client.countKeys(true) : []]).catch(() => []);
+  const [counts = [], expiring = []] = await Promise.race([counted, late]);
   const lines = counts.flatMap((keys, database) =>
-    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=0,avg_ttl=0`]],
+    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${Math.min(keys, expiring[database] ?? 0)},avg_ttl=0`]],
   );
   return Object.fromEntries(lines) as Section;
 }
@@ -275,6 +279,12 @@ const SECTIONS: Sections = {
   stats: ({ stats, node }) => ({
     total_connections_received: stats.connections,
     total_commands_processed: stats.calls,
+    instantaneous_ops_per_sec: stats.callsPerSecond,
+    total_net_input_bytes: stats.inputBytes,
+    total_net_output_bytes: stats.outputBytes,
+    rejected_connections: stats.rejectedConnections,
+    expired_keys: node.service.activity.totals.expiredKeys,
+    evicted_keys: node.service.activity.totals.evictedKeys,
     keyspace_hits: node.service.activity.allHits,
     keyspace_misses: node.service.activity.allMisses,
   }),
@@ -283,7 +293,7 @@ const SECTIONS: Sections = {
   modules: () => ({}),
   errorstats: ({ stats }) => stats.errorLines(),
   commandstats: ({ stats }) => stats.lines(),
-  latencystats: () => ({}),
+  latencystats: ({ stats }) => stats.latencyLines(),
   cluster: ({ node }) => ({ cluster_enabled: node.owners === undefined ? 0 : 1 }),
   keyspace,
 };

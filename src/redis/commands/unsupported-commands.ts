@@ -48,7 +48,7 @@ const ALL: readonly Absent[] = [
     what: 'Debugging and administration',
     why: 'use `dcache cluster status`, `dcache cluster stop` and the [metrics](metrics.md)',
     reason: 'this administrative command is not supported; see dcache cluster --help',
-    names: 'COMMANDLOG DEBUG HOTKEYS LOLWUT MONITOR PFSELFTEST SHUTDOWN',
+    names: 'COMMANDLOG DEBUG HOTKEYS LOLWUT PFSELFTEST SHUTDOWN',
   },
 ];
 

@@ -22,6 +22,7 @@ import type { Protocol, Reply } from '../resp/replies.js';
 import type { WatchedKey } from '../scripts/program.js';
 import type { ScriptTexts } from '../scripts/script-texts.js';
 import type { ClientPause } from './client-pause.js';
+import type { CommandStats } from './command-stats.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 
@@ -50,6 +51,7 @@ export interface RedisNode {
   readonly syncsWrites: boolean;
   /** The bytes that the store currently holds. */
   readonly usedMemoryBytes: number;
+  readonly storeStats: { readonly keys: number; readonly bytesFor: Readonly<Record<string, number>> };
   /** The current resident memory of this node's process, the store included. */
   readonly residentMemoryBytes: number;
   readonly clusterId: string;
@@ -154,6 +156,8 @@ export class RedisClient {
   takeSocket: () => Socket | undefined = () => undefined;
   /** Executes a queued command on its own, and returns a failure as an error reply. The connection sets this. */
   run: (queued: QueuedCommand) => Promise<Reply> = () => Promise.resolve(null);
+  /** Returns the bytes of unparsed input and of unsent output. The connection sets this. */
+  buffered: () => readonly [input: number, output: number] = () => [0, 0];
   /** Whether EXEC is running, during which no command blocks. */
   isExecuting = false;
   /** Whether the client has announced that it will disconnect. */
@@ -191,8 +195,8 @@ export class RedisClient {
   }
 
   /** Returns the number of keys in each database, indexed by database number. */
-  async countKeys(): Promise<readonly number[]> {
-    const { keys, marked } = await this.node.service.countKeys(this.authContext, this.partitions);
+  async countKeys(onlyExpiring = false): Promise<readonly number[]> {
+    const { keys, marked } = await this.node.service.countKeys(this.authContext, this.partitions, onlyExpiring);
     return [keys, ...marked];
   }
 
@@ -254,6 +258,7 @@ export class RedisClient {
     this.watched = [];
     this.silentCommands = 0;
     this.isNoTouch = false;
+    this.stats.monitors.delete(this);
     this.stopTracking();
     this.subscriptions?.removeAll();
   }
@@ -262,76 +267,4 @@ export class RedisClient {
     if (this.tracking !== undefined) this.node.pubSub.tracked.remove(this.tracking);
     this.tracking = undefined;
   }
-}
-
-const MOST_ERRORS = 128;
-
-/** Counts each command's calls, outcomes and duration on one port of this node, for INFO commandstats. */
-export class CommandStats {
-  private readonly rows = new Map<string, Row>();
-  /** The error counts by error prefix. */
-  private readonly errors = new Map<string, number>();
-  connections = 0;
-  calls = 0;
-
-  /** Records an executed command. */
-  onDone(command: string, startedAtMs: number, hasFailed: boolean): void {
-    const row = this.rowOf(command);
-    this.calls++;
-    row.calls++;
-    row.ms += performance.now() - startedAtMs;
-    if (hasFailed) row.failed++;
-  }
-
-  /**
-   * Counts an error by its first word. The number of distinct words is bounded, because scripts can invent their own.
-   */
-  onError(word: string): void {
-    const count = this.errors.get(word) ?? 0;
-    if (count > 0 || this.errors.size < MOST_ERRORS) this.errors.set(word, count + 1);
-  }
-
-  /** Returns the errorstats lines, with Redis's names and format. */
-  errorLines(): Readonly<Record<string, string>> {
-    const entries = [...this.errors].map(([word, count]) => [`errorstat_${word}`, `count=${count}`]);
-    return Object.fromEntries(entries) as Record<string, string>;
-  }
-
-  /** Records a known command that was refused before it started. */
-  onRejected(command: string): void {
-    this.rowOf(command).rejected++;
-  }
-
-  /** Resets the counters, except for the connection count, from which client ids are derived. */
-  reset(): void {
-    this.rows.clear();
-    this.errors.clear();
-    this.calls = 0;
-  }
-
-  /** Returns the commandstats lines, with Redis's names and format. */
-  lines(): Readonly<Record<string, string>> {
-    const entries = [...this.rows].map(([command, { calls, ms, rejected, failed }]) => {
-      const each = calls === 0 ? 0 : (1000 * ms) / calls;
-      const times = `usec=${Math.round(1000 * ms)},usec_per_call=${each.toFixed(2)}`;
-      return [`cmdstat_${command}`, `calls=${calls},${times},rejected_calls=${rejected},failed_calls=${failed}`];
-    });
-    return Object.fromEntries(entries) as Record<string, string>;
-  }
-
-  private rowOf(command: string): Row {
-    let row = this.rows.get(command);
-    if (row === undefined) {
-      row = { calls: 0, ms: 0, rejected: 0, failed: 0 };
-      this.rows.set(command, row);
-    }
-    return row;
-  }
-}
-
-interface Row {
-  calls: number;
-  ms: number;
-  rejected: number;
-  failed: number;
 }

@@ -38,6 +38,7 @@ import {
 import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request-parser.js';
 import { Tracking } from '../tracking/tracking.js';
 import type { Holder, InputMemory } from './input-memory.js';
+import { feedMonitors } from './monitors.js';
 import { HUNG_UP, type RedisClient, type QueuedCommand } from './redis-client.js';
 import { type Batch, ReplySlot } from './reply-slot.js';
 
@@ -126,6 +127,7 @@ export class RedisConnection implements Holder, SocketReader {
     client.hangUp = () => this.shutDown();
     client.onWait = (waits) => this.onWait(waits);
     client.cutOff = () => this.cutOff();
+    client.buffered = () => [this.parser.heldBytes, socket.writableLength + this.readyBytes];
     client.takeSocket = () => {
       this.flush();
       return this.places.length > 1 || client.isListening || client.tracking !== undefined ? undefined : socket;
@@ -182,7 +184,11 @@ export class RedisConnection implements Holder, SocketReader {
 
   private onWait(waits: boolean): void {
     this.shared.inProgress += waits ? -1 : 1;
-    if (!waits) return void this.socket.pause();
+    if (!waits) {
+      const blocked = this.places.findLast(({ reply }) => reply === undefined);
+      if (blocked !== undefined) blocked.startedAtMs = performance.now();
+      return void this.socket.pause();
+    }
     this.shared.onAnswered();
     this.letPushedPass();
     if (this.isEnding || this.inputEnded) this.endWait();
@@ -253,7 +259,9 @@ export class RedisConnection implements Holder, SocketReader {
       if (isSilent) releaseRedisReply(reply);
       else writeReply(output, reply, protocol);
     }
-    this.usualReplyBytes = Math.max(output.flushTo(socket) / ready, this.usualReplyBytes * 0.9);
+    const bytes = output.flushTo(socket);
+    this.client.stats.outputBytes += bytes;
+    this.usualReplyBytes = Math.max(bytes / ready, this.usualReplyBytes * 0.9);
     for (const { reply = null, onSent } of done) onSent?.(reply);
   }
 
@@ -280,7 +288,9 @@ export class RedisConnection implements Holder, SocketReader {
     const [first] = pushed;
     this.pushed = [];
     if (first === undefined || !socket.writable) return;
-    socket.write(pushed.length === 1 ? first : Buffer.concat(pushed));
+    const bytes = pushed.length === 1 ? first : Buffer.concat(pushed);
+    this.client.stats.outputBytes += bytes.length;
+    socket.write(bytes);
     const nowMs = performance.now();
     if (socket.writableLength < MUCH_PUSHED_BYTES) this.keptUpAtMs = nowMs;
     const isSlow = nowMs - this.keptUpAtMs > SLOW_MS;
@@ -306,6 +316,7 @@ export class RedisConnection implements Holder, SocketReader {
 
   onBytes(bytes: Buffer): void {
     if (this.isEnding) return;
+    this.client.stats.inputBytes += bytes.length;
     this.parser.push(bytes);
     this.batch = { unanswered: 0 };
     this.advance();
@@ -354,6 +365,10 @@ export class RedisConnection implements Holder, SocketReader {
     place.batch.unanswered++;
     this.shared.inProgress++;
     const { database } = this.client.transaction ?? this.client;
+    const { monitors } = this.client.stats;
+    place.words = args;
+    place.database = database;
+    if (monitors.size > 0) feedMonitors(monitors, this.client, command.name, args);
     const reply =
       isPaused || args.length > ITEMS_A_PIECE
         ? this.runLater(place, command, args, database)
@@ -380,9 +395,7 @@ export class RedisConnection implements Holder, SocketReader {
     if (Array.isArray(reply) && isLongList(reply)) {
       return this.putTogether(place, writtenInPieces(reply, place.isBarrier ? this.client.protocol : place.protocol));
     }
-    const hasFailed = isError(reply);
-    this.client.stats.onDone(place.command?.name ?? '', place.startedAtMs, hasFailed);
-    if (hasFailed) this.client.stats.onError(errorWord(reply));
+    place.record(reply);
     if (this.client.node.hangsUp && isClusterFailure(reply)) this.cutOff();
     place.reply = reply;
     this.readyBytes += replyBytes(reply);
@@ -453,6 +466,7 @@ export class RedisConnection implements Holder, SocketReader {
       this.socket.resume();
       await new Promise<void>((resolve) => (this.client.resumePaused = this.client.node.pause.onceChanged(resolve)));
       this.client.resumePaused = undefined;
+      place.startedAtMs = performance.now();
       this.socket.pause();
       this.shared.inProgress++;
       authorize(this.client, command);

@@ -12,7 +12,8 @@ import { OPEN_PORT, type PortGuard } from '../../security/port-guard.js';
 import { AuthContext, type Identity } from '../../service/access.js';
 import type { Command } from '../exec/command.js';
 import { COMMANDS } from '../commands/command-table.js';
-import { CommandStats, RedisClient, type RedisNode } from './redis-client.js';
+import { CommandStats } from './command-stats.js';
+import { RedisClient, type RedisNode } from './redis-client.js';
 import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { InputMemory } from './input-memory.js';
 import { RedisConnection, type SharedByConnections } from './redis-connection.js';
@@ -50,12 +51,13 @@ export class RedisServer {
   private pipelinesUntilMs: number | undefined;
   private dueForFlush: RedisConnection[] = [];
   private plannedForFlush: RedisConnection[] = [];
-  private readonly stats = new CommandStats();
+  private readonly stats: CommandStats;
   private onEmpty: (() => void) | undefined;
 
   constructor(node: RedisNode, logger: Logger, guard: PortGuard = OPEN_PORT, options: RedisServerOptions = {}) {
     this.flag = options.flag ?? '--redis-listen';
     this.node = node;
+    this.stats = new CommandStats(node.service.activity.metrics);
     this.logger = logger;
     this.shared = {
       commands: options.commands ?? COMMANDS,
@@ -125,6 +127,7 @@ export class RedisServer {
 
   private onConnection(socket: Socket, identity: Identity): void {
     if (identity.excess !== undefined || this.connections.size >= LIMITS.maxRedisConnections) {
+      this.stats.rejectedConnections++;
       socket.on('error', () => socket.destroy());
       // Closing with unread input would reset the connection, and could cost the client this reply.
       socket.resume().end('-ERR max number of clients reached\r\n');
@@ -139,6 +142,7 @@ export class RedisServer {
       from: socket.remoteAddress ?? '',
       port: socket.remotePort,
       needsUser: node.servesUsersOnly,
+      logsCommands: true,
     });
     const client = new RedisClient({ id, node, address, localAddress, others, stats, authContext });
     this.clients.add(client);
@@ -148,6 +152,7 @@ export class RedisServer {
   private onClosed(connection: RedisConnection): void {
     this.connections.delete(connection);
     this.clients.delete(connection.client);
+    this.stats.monitors.delete(connection.client);
     this.waitingForSpace.delete(connection);
     if (this.connections.size === 0) this.onEmpty?.();
   }

@@ -1,12 +1,16 @@
 /** Holds a connection's state for a request that it has started. */
 import { assert } from '../../base/assert.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
+import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { keyIn } from '../../store/databases.js';
 import type { Command } from '../exec/command.js';
 import { type Outcome, replyFrom } from '../exec/direct-command.js';
+import { keysAmong } from '../exec/key-arguments.js';
 import { LoneCommand } from '../exec/lone-command.js';
 import { InOrder } from '../exec/ordered-requests.js';
 import { finishInSteps, loneReplyFrom } from '../exec/run-command.js';
-import type { Protocol, Reply } from '../resp/replies.js';
+import { errorWord, isError, type Protocol, type Reply } from '../resp/replies.js';
 import type { RedisClient } from './redis-client.js';
 
 interface PlaceOwner {
@@ -24,13 +28,18 @@ export interface Batch {
   unanswered: number;
 }
 
+const MOST_LOGGED_BYTES = 128;
 const NO_ARGS: readonly Buffer[] = [];
 
 /** A started command and the slot for its reply. */
 export class ReplySlot extends InOrder {
   readonly command: Command | undefined;
   protocol: Protocol;
-  readonly startedAtMs = performance.now();
+  /** When the command arrived, or stopped being blocked or paused. */
+  startedAtMs = performance.now();
+  /** The command as it was sent, until it is answered, and its database. */
+  words: readonly Buffer[] = NO_ARGS;
+  database = 0;
   reply: Reply | undefined;
   /** The arguments of a direct command, while its single request is in flight and unless it took the fast path. */
   args: readonly Buffer[] = NO_ARGS;
@@ -75,6 +84,28 @@ export class ReplySlot extends InOrder {
       .then(() => finishInSteps(this.connection.client, lone))
       .catch((error: unknown) => this.connection.failure(command, error))
       .then((whole) => this.finish(whole));
+  }
+
+  /** Adds the answered command to the statistics and, if it was slow, to the slow log. */
+  record(reply: Reply): void {
+    const { command, words } = this;
+    const { stats, node, authContext, name } = this.connection.client;
+    const code = isError(reply) ? errorWord(reply) : undefined;
+    const ms = stats.onDone(command?.name ?? '', this.startedAtMs, code !== undefined);
+    const { slowRequests } = node.service.activity;
+    this.words = NO_ARGS;
+    if (code !== undefined) stats.onError(code);
+    if (ms < slowRequests.thresholdMs || command === undefined) return;
+    const [key] = keysAmong(command, words.slice(1, ITEMS_A_PIECE));
+    slowRequests.add({
+      atMs: Date.now(),
+      ms,
+      type: command.name,
+      key: key === undefined ? EMPTY_BYTES : keyIn(this.database, key.subarray(0, MOST_LOGGED_BYTES)),
+      code: code?.slice(0, MOST_LOGGED_BYTES) ?? 'OK',
+      from: authContext.address,
+      clientName: name.slice(0, MOST_LOGGED_BYTES),
+    });
   }
 
   private finish(reply: Reply): void {

@@ -1,9 +1,9 @@
 /** Records a node's client requests for monitoring: their number, their latency and their keys. */
-import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { type ErrorCode, ERRORS, type GrpcStatusName } from '../../base/errors.js';
 import type { Metrics } from '../../base/metrics.js';
 import { isWrite, type KvReply, type KvRequest } from '../../store/requests.js';
-import { SLOW_MS, SlowRequests } from './slow-requests.js';
+import { SlowRequests } from './slow-requests.js';
 
 /** The totals of the requests that clients sent to this node, whichever node executed them. */
 export interface RequestTotals {
@@ -34,6 +34,9 @@ export class Activity {
   /** The hits and misses since the node started. */
   allHits = 0;
   allMisses = 0;
+  /** The totals since the node started, which the node counts. */
+  readonly totals = { expiredKeys: 0, evictedKeys: 0, peakBytes: 0 };
+  readonly metrics: Metrics;
   private reads = 0;
   private writes = 0;
   private hits = 0;
@@ -45,12 +48,13 @@ export class Activity {
     this.busyKeys = new HotKeys(random);
     this.spanningKeys = new HotKeys(random);
     this.wallMs = wallMs;
+    this.metrics = metrics;
     this.hitCounter = metrics.counter('gets', { result: 'hit' });
     this.missCounter = metrics.counter('gets', { result: 'miss' });
   }
 
-  /** @param from The client's address. */
-  onReply(request: KvRequest, reply: KvReply, ms: number, from: string): void {
+  /** @param from The client's address, or null to keep the request out of the slow log. */
+  onReply(request: KvRequest, reply: KvReply, ms: number, from: string | null): void {
     if (reply.type === 'pinned' || (reply.type === 'get' && reply.value !== null)) this.onGets(1, 0);
     else if (reply.type === 'get') this.onGets(0, 1);
     this.onAnswered(request, ms, 'OK', from);
@@ -65,7 +69,7 @@ export class Activity {
     this.missCounter.add(misses);
   }
 
-  onFailure(request: KvRequest, code: ErrorCode, ms: number, from: string): void {
+  onFailure(request: KvRequest, code: ErrorCode, ms: number, from: string | null): void {
     if (!FAULTS_OF_CLIENTS.has(ERRORS[code].grpcStatus)) this.failures++;
     this.onAnswered(request, ms, code, from);
   }
@@ -78,13 +82,13 @@ export class Activity {
     return { reads, writes, hits, misses, failures, latencies };
   }
 
-  private onAnswered(request: KvRequest, ms: number, code: string, from: string): void {
+  private onAnswered(request: KvRequest, ms: number, code: string, from: string | null): void {
     if (isWrite(request) && !(request.type === 'transaction' && request.script?.readsOnly === true)) this.writes++;
     else this.reads++;
     const bucket = bucketOf(ms);
     this.latencies[bucket] = (this.latencies[bucket] ?? 0) + 1;
     this.busyKeys.onRequest(request);
-    if (ms < SLOW_MS) return;
+    if (from === null || ms < this.slowRequests.thresholdMs) return;
     this.slowRequests.add({ atMs: this.wallMs(), ms, type: request.type, key: keyOf(request), code, from });
   }
 }
@@ -191,6 +195,14 @@ export class HotKeys {
   /** The hot keys of the last complete window, hottest first. */
   get busiest(): readonly HotKey[] {
     return this.last;
+  }
+
+  /** Returns the approximate number of requests for a key in the current and the last window. */
+  requestsFor(key: Uint8Array): number {
+    const name = key.subarray(0, LONGEST_KEY_BYTES);
+    return (
+      (this.counters.get(toLatin1(name)) ?? 0) + (this.last.find((hot) => bytesEqual(hot.key, name))?.requests ?? 0)
+    );
   }
 
   /**

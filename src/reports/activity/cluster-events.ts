@@ -25,6 +25,8 @@ interface Move {
 export class ClusterEvents {
   private readonly events: ClusterEvent[] = [];
   private view: ClusterView | undefined;
+  /** The term of the last known leader. */
+  private leaderTerm = Infinity;
   private map: ClusterMap | undefined;
   /**
    * The nodes that were reported as gone. Only these are reported as back, because a starting node also sees nodes
@@ -47,8 +49,9 @@ export class ClusterEvents {
     // A node that sees too few others may itself be partitioned, so the nodes that it misses prove nothing.
     if (view.members.length === 0 || view.up < view.needed) return;
     this.view = view;
+    for (const text of changesOf(before ?? view, view)) this.add({ atMs, text });
+    this.onLeader(view, atMs);
     if (before === undefined) return;
-    for (const text of changesOf(before, view)) this.add({ atMs, text });
     for (const { nodeId } of view.members) {
       const isGone = view.missing.includes(nodeId);
       if (isGone && !before.missing.includes(nodeId) && !this.gone.has(nodeId)) {
@@ -69,6 +72,14 @@ export class ClusterEvents {
     }
   }
 
+  /** A node that starts, or loses touch with the leader for a moment, learns of a leader without an election. */
+  private onLeader({ members, leader, term }: ClusterView, atMs: number): void {
+    const nodeId = members.find(({ raftId }) => raftId === leader)?.nodeId;
+    if (nodeId === undefined) return;
+    if (term > this.leaderTerm) this.add({ atMs, text: `${nodeId} was elected leader` });
+    this.leaderTerm = term;
+  }
+
   private addMove(way: string, atMs: number): void {
     const last = this.moves.find((move) => move.way === way && atMs - move.atMs < TOGETHER_MS);
     const others = this.moves.filter((move) => move !== last);
@@ -85,11 +96,9 @@ function changesOf(before: ClusterView, now: ClusterView): readonly string[] {
   const [known, names] = [before, now].map(({ members }) => members.map(({ nodeId }): string => nodeId));
   const wasThere = (nodeId: string): boolean => known?.includes(nodeId) === true;
   const isThere = (nodeId: string): boolean => names?.includes(nodeId) === true;
-  const leader = now.members.find(({ raftId }) => raftId === now.leader)?.nodeId;
   return [
     ...(names ?? []).filter((nodeId) => !wasThere(nodeId)).map((nodeId) => `${nodeId} has joined`),
     ...(known ?? []).filter((nodeId) => !isThere(nodeId)).map((nodeId) => `${nodeId} was removed`),
-    ...(leader === undefined || before.leader === now.leader ? [] : [`${leader} was elected leader`]),
   ];
 }
 

@@ -24,6 +24,8 @@ export interface ActivitySample extends RequestTotals {
   readonly bytes: number;
   /** The resident memory, or undefined from a node of an earlier release. */
   readonly residentBytes?: number | undefined;
+  /** A lower bound on the number of nodes that were up, or undefined from a node of an earlier release. */
+  readonly nodesUp?: number | undefined;
 }
 
 export interface NodeActivity {
@@ -98,6 +100,38 @@ export function momentOf(endMs: number, samples: readonly ActivitySample[]): Mom
   };
 }
 
+export type NodeSamples = Pick<NodeActivity, 'nodeId' | 'samples'>;
+
+export interface SummedMoment extends Moment {
+  /** Whether the samples of a node that was up are lost, so that the sums are too low. */
+  readonly isPartial: boolean;
+}
+
+/** Keeps the samples that nodes have reported, so that their history outlives them. */
+export class SampleHistory {
+  private readonly byNode = new Map<string, readonly ActivitySample[]>();
+
+  /** Adds reports, and returns all known samples after `sinceMs`. */
+  merge(reports: readonly NodeSamples[], sinceMs: number, nowMs: number): readonly NodeSamples[] {
+    for (const { nodeId, samples } of reports) {
+      const [first] = samples;
+      // The times of one sample differ slightly between reports.
+      const fromMs =
+        first === undefined ? Infinity : first.endMs - first.lengthMs + Math.min(MOST_LATE_MS, first.lengthMs / 2);
+      this.byNode.set(nodeId, [...(this.byNode.get(nodeId) ?? []).filter(({ endMs }) => endMs < fromMs), ...samples]);
+    }
+    for (const [nodeId, samples] of this.byNode) {
+      const kept = keptSamples(samples, nowMs);
+      if (kept.length === 0) this.byNode.delete(nodeId);
+      else this.byNode.set(nodeId, kept);
+    }
+    return [...this.byNode].map(([nodeId, samples]) => ({
+      nodeId,
+      samples: samples.filter(({ endMs }) => endMs > sinceMs),
+    }));
+  }
+}
+
 /** If a node has not reported a span yet, what it held up to this many spans earlier is counted. */
 const MISSED_SPANS = 3;
 
@@ -105,7 +139,7 @@ const MISSED_SPANS = 3;
  * Aggregates the whole cluster span by span. Each node takes one sample per span.
  * @param isCopied Whether every node holds all keys.
  */
-export function momentsOf(nodes: readonly NodeActivity[], spanMs: number, isCopied = false): readonly Moment[] {
+export function momentsOf(nodes: readonly NodeSamples[], spanMs: number, isCopied = false): readonly SummedMoment[] {
   const spans = new Map<number, Map<string, ActivitySample>>();
   for (const { nodeId, samples } of nodes) {
     for (const sample of samples) {
@@ -118,6 +152,10 @@ export function momentsOf(nodes: readonly NodeActivity[], spanMs: number, isCopi
     .sort(([a], [b]) => a - b)
     .map(([span, samples]) => {
       for (const [nodeId, sample] of samples) latest.set(nodeId, sample);
+      const counts = [...samples.values()].flatMap(({ nodesUp }) => nodesUp ?? []);
+      const nodesUp = counts.length === 0 ? 0 : Math.min(...counts);
+      // The keys of a node that is down have been taken over, and must not count twice.
+      if (samples.size === nodesUp) for (const nodeId of latest.keys()) if (!samples.has(nodeId)) latest.delete(nodeId);
       const sinceMs = (span - MISSED_SPANS) * spanMs;
       const known = [...latest.values()].filter(({ endMs, lengthMs }) => endMs + lengthMs > sinceMs);
       const keys = known.map((sample) => sample.keys);
@@ -126,6 +164,7 @@ export function momentsOf(nodes: readonly NodeActivity[], spanMs: number, isCopi
         keys: isCopied ? Math.max(...keys) : keys.reduce((sum, one) => sum + one, 0),
         bytes: known.reduce((sum, { bytes }) => sum + bytes, 0),
         residentBytes: totalResidentBytes(known),
+        isPartial: known.length < nodesUp,
       };
     });
 }

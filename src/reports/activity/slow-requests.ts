@@ -12,6 +12,7 @@ export interface SlowRequest {
   /** When the request completed, in ms since the Unix epoch. */
   readonly atMs: number;
   readonly ms: number;
+  /** The Redis command, or the request of another client. */
   readonly type: string;
   /** The request's first key, or empty if it has none. */
   readonly key: Uint8Array;
@@ -19,9 +20,13 @@ export interface SlowRequest {
   readonly code: string;
   /** The client's address. */
   readonly from: string;
+  /** The name from CLIENT SETNAME. */
+  readonly clientName?: string | undefined;
 }
 
 export class SlowRequests {
+  /** Requests that take at least this long are recorded. */
+  thresholdMs = SLOW_MS;
   private readonly requests: SlowRequest[] = [];
   private nextId = 0;
 
@@ -30,10 +35,13 @@ export class SlowRequests {
     return this.requests.toReversed();
   }
 
-  add({ atMs, ms, type, key, code, from }: Omit<SlowRequest, 'id'>): void {
-    // A view of much more, perhaps: what is kept is a copy.
-    const told = new Uint8Array(key.subarray(0, LONGEST_KEY_BYTES));
-    this.requests.push({ id: this.nextId++, atMs, ms, type, key: told, code, from });
+  add(request: Omit<SlowRequest, 'id'>): void {
+    // The key may be a view of a large buffer.
+    this.requests.push({
+      ...request,
+      id: this.nextId++,
+      key: new Uint8Array(request.key.subarray(0, LONGEST_KEY_BYTES)),
+    });
     if (this.requests.length > MAX_SLOW_REQUESTS) this.requests.shift();
   }
 

@@ -15,6 +15,8 @@ import {
   slowestFirst,
   type Moment,
   type NodeActivity,
+  type NodeSamples,
+  type SummedMoment,
 } from '../activity/node-activity.js';
 import { type ClusterEvent, eventsTogether } from '../activity/cluster-events.js';
 import { type Connected, type ConnectedClients, countClients } from '../activity/connected-clients.js';
@@ -122,6 +124,8 @@ export interface SlowOverview {
   /** The request's key, or empty if it has none or it may not be shown. */
   readonly key: string;
   readonly code: string;
+  /** The client's address, followed by its name if it has one. */
+  readonly client: string;
 }
 
 /** The interval at which nodes take samples. */
@@ -143,12 +147,14 @@ export const FINDINGS_MS = 60_000 + 2 * SPAN_MS;
 /**
  * @param activity The activity of the nodes that report it, with only the keys that may be shown.
  * @param whole Completes the commands in a text (typed-commands.ts).
+ * @param history The samples for the cluster's timeline, which may include those of nodes that are down.
  */
 export function overviewOf(
   report: ClusterReport,
   activity: readonly NodeActivity[],
   atMs: number,
   whole: (text: string) => string = (text) => text,
+  history: readonly NodeSamples[] = activity,
 ): Overview {
   const busiest = hottestOf(activity).slice(0, MOST_ROWS);
   const now = nowOf(activity, atMs);
@@ -175,7 +181,7 @@ export function overviewOf(
     total: totalOf(report),
     nodes,
     groups: groupsOf(report.map),
-    timeline: timelineOf(momentsOf(activity, SPAN_MS, report.mode === 'raft')),
+    timeline: timelineOf(momentsOf(history, SPAN_MS, report.mode === 'raft'), SUMS),
     busiest: busy,
     spanning: hottestOf(activity, 'spanning')
       .slice(0, MOST_ROWS)
@@ -185,8 +191,9 @@ export function overviewOf(
       .map(({ key, valueBytes }) => ({ key: shownKey(key), bytes: valueBytes })),
     slow: slowestFirst(activity)
       .slice(0, MOST_ROWS)
-      .map(({ key, nodeId, atMs: answeredAtMs, ms, type, code }) => {
-        return { nodeId, atMs: answeredAtMs, ms, type, code, key: key.length === 0 ? '' : shownKey(key) };
+      .map(({ key, nodeId, atMs: answeredAtMs, ms, type, code, from, clientName }) => {
+        const client = legible(clientName ? `${from} ${clientName}` : from, LONGEST_KEY);
+        return { nodeId, atMs: answeredAtMs, ms, type, code, client, key: key.length === 0 ? '' : shownKey(key) };
       }),
     clients: clientsOf(activity).slice(0, MOST_ROWS),
     events: eventsTogether(activity.map(({ events }) => events)).slice(0, MOST_ROWS),
@@ -261,8 +268,20 @@ function nowOf(activity: readonly NodeActivity[], atMs: number): Moment {
   );
 }
 
-function timelineOf(moments: readonly Moment[]): Timeline {
-  const column = (name: TimelineColumn): (number | null)[] => moments.map((moment) => rounded(moment[name], name));
+const SUMS: readonly TimelineColumn[] = [
+  'readsPerSecond',
+  'writesPerSecond',
+  'failuresPerSecond',
+  'evictionsPerSecond',
+  'keys',
+  'bytes',
+  'residentBytes',
+];
+
+/** @param sums The columns that have a gap where a node's samples are lost. */
+function timelineOf(moments: readonly SummedMoment[], sums: readonly TimelineColumn[] = []): Timeline {
+  const column = (name: TimelineColumn): (number | null)[] =>
+    moments.map((moment) => (moment.isPartial && sums.includes(name) ? null : rounded(moment[name], name)));
   return {
     endMs: column('endMs'),
     readsPerSecond: column('readsPerSecond'),

@@ -193,6 +193,7 @@ export class SegmentTable {
     segment.bytes.fill(0, length, segment.length);
     this.writtenTotal -= segment.length - length;
     segment.length = length;
+    segment.expiryTally = undefined;
   }
 
   /** Marks the record of `sizeBytes` at `location` as live. */

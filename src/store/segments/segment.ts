@@ -5,6 +5,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import type { ExpiryTally } from './expiry-tally.js';
 import { PAGE_BYTES, SPAN_BYTES } from './layout.js';
 import { type Block, clearBlock, Loan, type SlabPool } from './slab-pool.js';
 
@@ -72,6 +73,8 @@ export class Segment {
   usedAt: number;
   /** Called while the bytes are still there, if a backup needs them (snapshot/cut-segments.ts). */
   beforeDrop: ((segment: Segment) => void) | undefined = undefined;
+  /** Set by expiring-keys.ts, and dropped with the bytes. */
+  expiryTally: ExpiryTally | undefined;
   private liveBits: Uint8Array = EMPTY_BYTES;
   /** Empty until the first touch. */
   private touchedBits: Uint8Array = EMPTY_BYTES;
@@ -190,6 +193,7 @@ export class Segment {
     this.bytes = EMPTY_BYTES;
     this.words = EMPTY_WORDS;
     this.sums = undefined;
+    this.expiryTally = undefined;
   }
 
   /** Computes line sums over the bytes, so that single records can be verified. */
@@ -226,11 +230,13 @@ export class Segment {
   }
 
   setLive(offset: number): void {
+    this.expiryTally?.onLiveChanged(this.bytes, offset, 1);
     const span = offset >>> SPAN_SHIFT;
     this.liveBits[span >>> 3] = (this.liveBits[span >>> 3] ?? 0) | (1 << (span & 7));
   }
 
   clearLive(offset: number): void {
+    this.expiryTally?.onLiveChanged(this.bytes, offset, -1);
     clearBit(this.liveBits, offset);
     if (this.touchedBits.length > 0) clearBit(this.touchedBits, offset);
   }
@@ -296,6 +302,7 @@ export class Segment {
   restoreBits(live: Uint8Array, touched: Uint8Array): void {
     assert(live.length <= this.liveBits.length && touched.length <= this.liveBits.length, 'bits fit their segment');
     this.liveBits.set(live);
+    this.expiryTally = undefined;
     if (touched.length === 0) return;
     this.touchedBits = new Uint8Array(this.liveBits.length);
     this.touchedBits.set(touched);

@@ -261,8 +261,9 @@ export class Values {
    * removal no longer count as keys.
    */
   private tellEnd(view: RecordView, reason: RemoveReason): void {
-    if (this.news?.isWanted !== true || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
-    this.news.onEnded(view.key(), reason);
+    if (this.news === undefined || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
+    if (reason !== 'delete') this.news.watch.onRemoved(reason);
+    if (this.news.isWanted) this.news.onEnded(view.key(), reason);
   }
 
   /**

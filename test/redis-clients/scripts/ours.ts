@@ -98,16 +98,16 @@ export const OURS: Scripts = {
   'HELP names what there is': [
     [
       'OBJECT HELP',
-      '*7 +OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +ENCODING key +FREQ key +IDLETIME key +REFCOUNT key +HELP +    Returns the encoding that Redis would use. Access times and frequency are not tracked: IDLETIME is 0, and FREQ is an error.',
+      "*7 +OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +ENCODING key +FREQ key +IDLETIME key +REFCOUNT key +HELP +    Returns the encoding that Redis would use. FREQ grows with this node's requests for the key in the last 20 to 40 seconds, and IDLETIME is 0.",
     ],
     ['OBJECT IDLETIME none', '$-1'],
     [
       'SLOWLOG HELP',
-      '*6 +SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +GET [count] +LEN +RESET +HELP +    Lists requests to this node that took 10 ms or longer, newest first, with their type and first key.',
+      '*6 +SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +GET [count] +LEN +RESET +HELP +    Lists the slow commands of this node, newest first, with their first key and their client.',
     ],
     [
       'MEMORY HELP',
-      '*4 +MEMORY <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +USAGE key [SAMPLES count] +HELP +    Returns the bytes that a key and its value use on one node, uncompressed and without parity or index.',
+      '*5 +MEMORY <subcommand> [<arg> [value] [opt] ...]. Subcommands are: +USAGE key [SAMPLES count] +STATS +HELP +    Returns the bytes that a key and its value use on one node, uncompressed and without parity or index. STATS breaks down the memory of this node.',
     ],
   ],
   'categories of commands': [

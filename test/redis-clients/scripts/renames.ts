@@ -116,10 +116,6 @@ export const RENAMES: Scripts = {
     ['OBJECT REFCOUNT n', ':1'],
     ['OBJECT REFCOUNT s', ':1'],
     ['OBJECT REFCOUNT h', ':1'],
-    [
-      'OBJECT FREQ s',
-      '-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
-    ],
     ['OBJECT ENCODING none', '$-1'],
     ['OBJECT REFCOUNT none', '$-1'],
     ['OBJECT IDLETIME none', '$-1'],

@@ -273,7 +273,7 @@ describe('at the port for cluster clients', () => {
   });
 });
 
-test('a slow request is told with the address of its client, and the port there', async () => {
+test('the slow log names the command, its key and the client', async () => {
   const realNow = performance.now.bind(performance);
   let laterMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + laterMs);
@@ -282,9 +282,12 @@ test('a slow request is told with the address of its client, and the port there'
     return Promise.resolve(valueOf('x'));
   });
   const one = await slow.connect();
-  await one.ask('GET', 'a');
+  await one.ask('CLIENT', 'SETNAME', 'web');
+  await one.ask('GETRANGE', 'a', '0', '1');
   clock.mockRestore();
-  expect(await one.ask('SLOWLOG', 'GET', '1')).toMatch(/\r\n127\.0\.0\.1:\d+\r\n\$0\r\n\r\n$/);
+  expect(await one.ask('SLOWLOG', 'GET', '1')).toMatch(
+    /getrange\r\n\$1\r\na\r\n\$\d+\r\n127\.0\.0\.1:\d+\r\n\$3\r\nweb\r\n$/,
+  );
   await slow.close();
 });
 

@@ -8,6 +8,7 @@ const viewOf = (names: readonly string[], changed: Partial<ClusterView> = {}): C
   ({
     members: names.map((nodeId, i) => ({ nodeId, raftId: i + 1 })),
     leader: 1,
+    term: 1,
     missing: [],
     up: 3,
     needed: 2,
@@ -21,10 +22,10 @@ test('tells who goes, comes back, joins, is taken out and leads, the newest firs
   const events = new ClusterEvents();
   events.onView(viewOf(ALL, { missing: ['n3'] }), 0);
   events.onView(viewOf(ALL), 1);
-  events.onView(viewOf(ALL, { missing: ['n1'], up: 2, leader: 2 }), 2);
-  events.onView(viewOf(ALL, { leader: 2 }), 3);
-  events.onView(viewOf([...ALL, 'n4'], { leader: 2 }), 4);
-  events.onView(viewOf(['n2', 'n3', 'n4'], { leader: 1 }), 5);
+  events.onView(viewOf(ALL, { missing: ['n1'], up: 2, leader: 2, term: 2 }), 2);
+  events.onView(viewOf(ALL, { leader: 2, term: 2 }), 3);
+  events.onView(viewOf([...ALL, 'n4'], { leader: 2, term: 2 }), 4);
+  events.onView(viewOf(['n2', 'n3', 'n4'], { leader: 1, term: 3 }), 5);
   expect(told(events)).toEqual([
     '5 n1 was removed',
     '5 n2 was elected leader',
@@ -64,4 +65,10 @@ test('what several nodes have seen is told once, and again when it happens again
     { atMs: 95, text: 'n3 is back' },
     gone(90),
   ]);
+});
+
+test('finding the leader, for the first time or again, is not an election', () => {
+  const events = new ClusterEvents();
+  for (const [atMs, leader] of [0, 1, 0, 1].entries()) events.onView(viewOf(ALL, { leader }), atMs);
+  expect(events.all).toEqual([]);
 });

@@ -1,7 +1,7 @@
-/** Tests that large values are found by inspecting parts of the memory. */
+/** Tests that one pass finds the largest values. */
 import { expect, test } from 'vitest';
 import { editHash } from '../../../src/store/hashes/hash-edits.js';
-import { Prng } from '../../../src/base/prng.js';
+import { finished } from '../../../src/base/paced.js';
 import { LargestValues } from '../../../src/store/segments/largest-values.js';
 import { bytes, patterned, smallStore } from '../store-fixture.js';
 
@@ -10,17 +10,14 @@ test('the largest values are found, those in fragments too, and forgotten when t
   for (let i = 0; i < 2_000; i++) store.set(bytes(`key-${i}`), patterned(100, i), i, 0);
   store.set(bytes('large'), patterned(60_000, 1), 1, 0);
   store.set(bytes('middle'), patterned(5_000, 1), 1, 0);
-  const random = new Prng(1);
   const largest = new LargestValues();
   const look = (): readonly string[] =>
-    largest
-      .look([store], () => random.below(2 ** 20) / 2 ** 20)
-      .map(({ key, valueBytes }) => `${new TextDecoder().decode(key)} ${valueBytes}`);
-  for (let i = 0; i < 100; i++) look();
+    largest.largest([store]).map(({ key, valueBytes }) => `${new TextDecoder().decode(key)} ${valueBytes}`);
+  finished(largest.pass(() => [store]));
   expect(look().slice(0, 2)).toEqual(['large 60000', 'middle 5000']);
   store.delete(bytes('large'), 0);
   expect(look()[0]).toBe('middle 5000');
-  expect(largest.look([], () => 0)).toEqual([]);
+  expect(largest.largest([])).toEqual([]);
 });
 
 test('a hash counts as a whole, and does not hide others behind its many buckets', () => {
@@ -32,13 +29,8 @@ test('a hash counts as a whole, and does not hide others behind its many buckets
     );
   }
   store.set(bytes('large'), patterned(2_500, 1), 1, 0);
-  const random = new Prng(2);
   const largest = new LargestValues();
-  let found: readonly string[] = [];
-  for (let i = 0; i < 100; i++) {
-    found = largest
-      .look([store], () => random.below(2 ** 20) / 2 ** 20)
-      .map(({ key }) => new TextDecoder().decode(key));
-  }
+  finished(largest.pass(() => [store]));
+  const found = largest.largest([store]).map(({ key }) => new TextDecoder().decode(key));
   expect(found.slice(0, 2)).toEqual(['hash', 'large']);
 });

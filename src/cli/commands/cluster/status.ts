@@ -1,5 +1,5 @@
 import { Flags } from '@oclif/core';
-import { asDcacheError, EXIT_DATA } from '../../../base/errors.js';
+import { asDcacheError, EXIT_DATA, EXIT_NEGATIVE, EXIT_OK, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import type { ClusterReport } from '../../../reports/cluster-report.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { isStdoutClosed, terminalWidth } from '../../output/output.js';
@@ -10,6 +10,7 @@ import { healthOf } from '../../../reports/status/health.js';
 import { statusTable } from '../../tables/status-table.js';
 import { handleInterrupt } from '../../../system/stop-signals.js';
 
+const CHECK_CODES = { HEALTHY: EXIT_OK, DEGRADED: EXIT_NEGATIVE, UNAVAILABLE: EXIT_UNAVAILABLE } as const;
 const WATCH_MS = 1_000;
 /** Clears the screen and moves the cursor to the top left. */
 const CLEAR = '\u001b[2J\u001b[H';
@@ -29,6 +30,7 @@ export default class ClusterStatus extends BaseCommand {
   static override flags = {
     ...connectionFlags,
     wide: Flags.boolean({ description: 'show all columns, regardless of the terminal width', env: 'DCACHE_WIDE' }),
+    check: Flags.boolean({ description: 'exit with 1 if DEGRADED, and with 3 if UNAVAILABLE', exclusive: ['watch'] }),
     watch: Flags.boolean({ char: 'w', description: 'refresh every second', env: 'DCACHE_WATCH' }),
   };
 
@@ -41,6 +43,7 @@ export default class ClusterStatus extends BaseCommand {
     const report = await source.fetch();
     this.log(inWords(report));
     if (reportsLoss(report)) process.exitCode = EXIT_DATA;
+    else if (flags.check) process.exitCode = CHECK_CODES[healthOf(report)];
     return toJson(report);
   }
 

@@ -280,7 +280,11 @@ export interface ActivitySample {
   keys: number;
   bytes: number;
   /** The resident memory at the end of the sample, as in NodeStatusResponse. */
-  residentBytes?: number | undefined;
+  residentBytes?:
+    | number
+    | undefined;
+  /** A lower bound on the number of nodes that were up at the end of the sample. */
+  nodesUp?: number | undefined;
 }
 
 export interface SlowRequest {
@@ -293,6 +297,8 @@ export interface SlowRequest {
   code: string;
   /** The address of the client. */
   from: string;
+  /** The name that a Redis client has given itself. */
+  clientName?: string | undefined;
 }
 
 export interface BusyKey {
@@ -2415,6 +2421,7 @@ function createBaseActivitySample(): ActivitySample {
     keys: 0,
     bytes: 0,
     residentBytes: undefined,
+    nodesUp: undefined,
   };
 }
 
@@ -2462,6 +2469,9 @@ export const ActivitySample: MessageFns<ActivitySample> = {
     }
     if (message.residentBytes !== undefined) {
       writer.uint32(104).uint64(message.residentBytes);
+    }
+    if (message.nodesUp !== undefined) {
+      writer.uint32(112).uint32(message.nodesUp);
     }
     return writer;
   },
@@ -2593,6 +2603,14 @@ export const ActivitySample: MessageFns<ActivitySample> = {
             message.residentBytes = longToNumber(reader.uint64());
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.nodesUp = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2607,7 +2625,7 @@ export const ActivitySample: MessageFns<ActivitySample> = {
 };
 
 function createBaseSlowRequest(): SlowRequest {
-  return { id: 0, atMs: 0, ms: 0, type: "", key: NO_BYTES, code: "", from: "" };
+  return { id: 0, atMs: 0, ms: 0, type: "", key: NO_BYTES, code: "", from: "", clientName: undefined };
 }
 
 export const SlowRequest: MessageFns<SlowRequest> = {
@@ -2632,6 +2650,9 @@ export const SlowRequest: MessageFns<SlowRequest> = {
     }
     if (message.from !== "") {
       writer.uint32(58).string(message.from);
+    }
+    if (message.clientName !== undefined) {
+      writer.uint32(66).string(message.clientName);
     }
     return writer;
   },
@@ -2703,6 +2724,14 @@ export const SlowRequest: MessageFns<SlowRequest> = {
             }
 
             message.from = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.clientName = reader.string();
             continue;
           }
         }

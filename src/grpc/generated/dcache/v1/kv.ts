@@ -335,7 +335,11 @@ export interface ScanResponse {
 
 export interface CountRequest {
   /** Restricts the count to one partition. Used in forwarded requests between nodes in ecc mode. */
-  partition?: number | undefined;
+  partition?:
+    | number
+    | undefined;
+  /** Counts only the keys that have a TTL. All nodes must run release 0.4.0. */
+  onlyExpiring?: boolean | undefined;
 }
 
 export interface CountResponse {
@@ -2686,13 +2690,16 @@ export const ScanResponse: MessageFns<ScanResponse> = {
 };
 
 function createBaseCountRequest(): CountRequest {
-  return { partition: undefined };
+  return { partition: undefined, onlyExpiring: undefined };
 }
 
 export const CountRequest: MessageFns<CountRequest> = {
   encode(message: CountRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.partition !== undefined) {
       writer.uint32(8).uint32(message.partition);
+    }
+    if (message.onlyExpiring !== undefined) {
+      writer.uint32(16).bool(message.onlyExpiring);
     }
     return writer;
   },
@@ -2716,6 +2723,14 @@ export const CountRequest: MessageFns<CountRequest> = {
             }
 
             message.partition = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.onlyExpiring = reader.bool();
             continue;
           }
         }

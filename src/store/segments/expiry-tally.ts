@@ -1,0 +1,50 @@
+/**
+ * Counts the keys with a TTL in one segment, by database. A tally is derived from the records and is local to a node.
+ * It is created when it is first needed, and then reads each record once, and once more when the record dies.
+ */
+import { databaseOf, MARK_BYTE } from '../databases.js';
+import { beginsKey, RecordView } from './record.js';
+
+interface Records {
+  readonly bytes: Uint8Array;
+  readonly length: number;
+  isLive(offset: number): boolean;
+}
+
+const RECORD = new RecordView();
+
+export class ExpiryTally {
+  /** The partition's `liveFrom` for which the counts hold. */
+  readonly liveFrom: number;
+  /** The counts cover the live records before `end`. Trailing databases without such keys are left out. */
+  readonly counts: number[] = [];
+  end = 0;
+
+  constructor(liveFrom: number) {
+    this.liveFrom = liveFrom;
+  }
+
+  /** Adds the records that have been appended since the last call. */
+  extend(segment: Records): void {
+    for (let offset = this.end; offset < segment.length; offset += RECORD.sizeBytes) {
+      RECORD.read(segment.bytes, offset);
+      // A damaged segment is replaced when it is verified, and its tally with it.
+      if (!RECORD.endsWithin(segment.length)) break;
+      if (segment.isLive(offset)) this.count(1);
+    }
+    this.end = segment.length;
+  }
+
+  onLiveChanged(bytes: Uint8Array, offset: number, change: 1 | -1): void {
+    if (offset >= this.end) return;
+    RECORD.read(bytes, offset);
+    this.count(change);
+  }
+
+  private count(change: 1 | -1): void {
+    if (RECORD.expiresAtMs === 0 || !beginsKey(RECORD.kind) || RECORD.version < this.liveFrom) return;
+    const database = RECORD.bytes[RECORD.keyStart] === MARK_BYTE ? databaseOf(RECORD.key()) : 0;
+    while (this.counts.length <= database) this.counts.push(0);
+    this.counts[database] = (this.counts[database] ?? 0) + change;
+  }
+}
