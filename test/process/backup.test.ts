@@ -125,7 +125,15 @@ describe.each(SHAPES)('in %s', (_, shape) => {
 
     test('Redis 7 loads the file', async () => {
       const warnings = { fieldExpiry: { names: ['ttls'] }, activeTimes: { names: ['stream'] } };
-      expect(await backUp('all.rdb')).toMatchObject({ keys: 27, libraries: 1, moment: 'cluster', warnings });
+      expect(await commandHere(['backup', 'all.rdb', '-e', endpoints()], { cwd: cluster.folder })).toMatchObject({
+        exitCode: 6,
+      });
+      expect(await backUp('all.rdb', '--allow', 'metadata')).toMatchObject({
+        keys: 27,
+        libraries: 1,
+        moment: 'cluster',
+        warnings,
+      });
       expect(await loaded('all.rdb', contentsOf)).toEqual(contents);
     });
 

@@ -92,7 +92,9 @@ test.for([
     await child.says('resumed without a new snapshot');
     expect(await cutOver(child, source)).toMatchObject({ method: 'psync', loaded: 8 });
 
-    expect(await resultOf(migrate('--to', back.url))).toMatchObject({ written: 9 });
+    expect(
+      await resultOf(migrate('--to', back.url, ...(program === 'redis-server' ? ['--allow', 'metadata'] : []))),
+    ).toMatchObject({ written: 9 });
     expect(await resultOf(migrate('--to', back.url, '--verify'))).toMatchObject({ compared: 9 });
     await dcache.function('FLUSH');
   },

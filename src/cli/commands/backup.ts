@@ -1,3 +1,5 @@
+import { allowFlag } from '../flags/allow-flag.js';
+import { LeftOut } from '../redis-source/left-out.js';
 import { Args, Flags } from '@oclif/core';
 import { presentBytes } from '../../base/amounts.js';
 import { DcacheError } from '../../base/errors.js';
@@ -46,6 +48,7 @@ export default class Backup extends BaseCommand {
       env: 'DCACHE_TEMP_DIR',
       helpValue: 'DIR',
     }),
+    ...allowFlag,
   };
 
   async run(): Promise<object> {
@@ -88,7 +91,7 @@ export default class Backup extends BaseCommand {
       else this.log(`${written} to ${args.file}: ${when}`);
       for (const warning of remarks.warnings(groupsWithLoss)) this.logToStderr(`warning: ${warning}`);
       const warnings = Object.fromEntries(remarks.byKind);
-      return {
+      const result = {
         file: args.file,
         format,
         keys,
@@ -99,6 +102,11 @@ export default class Backup extends BaseCommand {
         warnings,
         groupsWithLoss,
       };
+      // The other remarks are about data that the file has, or that no client can read.
+      const leftOut = new LeftOut();
+      if (remarks.byKind.has('activeTimes')) leftOut.mark('metadata', false);
+      leftOut.check(flags.allow, false, result);
+      return result;
     } finally {
       file.close();
     }

@@ -1,7 +1,9 @@
 /** Writes a capture of the cluster to a Redis, a Valkey or a Redis Cluster. */
 import { DcacheError } from '../../base/errors.js';
+import { finished } from '../../base/paced.js';
 import { crc64 } from '../../redis/dump/crc64.js';
 import type { Capture, CapturedKey, RdbFormat } from '../../redis/dump/write-rdb.js';
+import { needsActiveTimes } from '../../redis/dump/write-streams.js';
 import type { Progress } from '../output/progress.js';
 import type { Question, RedisConnection } from '../redis-source/connection.js';
 import type { LeftOut } from '../redis-source/left-out.js';
@@ -48,8 +50,7 @@ export async function copyToRedis(
       leftOut.add('limit', key, 'it exceeds the 512 MiB of RESTORE; load a file from `dcache backup` instead');
       continue;
     }
-    const [expiring] = format === 'redis7' ? captured.expiringFields() : [];
-    if (expiring !== undefined) leftOut.add('field-expiry', key, 'field TTLs need Redis 7.4 or Valkey 9');
+    if (format === 'redis7') reportLosses(captured, key, leftOut);
     const question: Question = ['restore', key, captured.expiresAtMs ?? 0, payload, 'REPLACE', 'ABSTTL'];
     bytes += payload.length;
     if (batch.push({ database: only ?? captured.database, key, question }) < BATCH_KEYS && bytes < BATCH_BYTES)
@@ -68,6 +69,15 @@ export async function copyToRedis(
   }
   await redis.checkSlots();
   return written;
+}
+
+/** Reports what the format of Redis 7.0 cannot hold. */
+function reportLosses(captured: CapturedKey, key: Buffer, leftOut: LeftOut): void {
+  const { value } = captured;
+  const [expiring] = captured.expiringFields();
+  if (expiring !== undefined) leftOut.add('field-expiry', key, 'field TTLs need Redis 7.4 or Valkey 9');
+  if (value.of === 'stream' && value.byName !== undefined && finished(needsActiveTimes(value.byName)))
+    leftOut.add('metadata', key, 'the `inactive` time of its consumers became their `idle` time');
 }
 
 function formatFor(info: ReadonlyMap<string, string>): RdbFormat {

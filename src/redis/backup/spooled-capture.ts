@@ -9,7 +9,7 @@ import { type SegmentLayout, STANDARD_LAYOUT } from '../../store/segments/layout
 import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } from '../../store/segments/record.js';
 import { isKeyAt, LiveRecords, SpooledPartition, type SpooledSegment } from '../../store/snapshot/spooled-partition.js';
 import { RdbWriter } from '../dump/rdb-writer.js';
-import type { CapturedKey, RdbFormat, RdbKey, RdbSource } from '../dump/write-rdb.js';
+import type { CapturedKey, RdbFormat, RdbSource } from '../dump/write-rdb.js';
 import { ENCODINGS, type ValueSource, writeValue } from '../dump/write-values.js';
 import { libraryCodesIn } from '../functions/library.js';
 import { Remarks } from './remarks.js';
@@ -43,7 +43,7 @@ export class SpooledCapture implements RdbSource {
     for await (const batch of this.batches(remarks)) for (const key of batch) if (key !== undefined) yield key;
   }
 
-  async *batches(remarks: Remarks): AsyncGenerator<Iterable<RdbKey | undefined>> {
+  async *batches(remarks: Remarks): AsyncGenerator<Iterable<CapturedKey | undefined>> {
     const { collected, spool, layout } = this;
     const hash = new SipKeyHash(seedOfCluster(collected.plan.clusterId));
     for (const cut of collected.partitions) {
@@ -68,7 +68,7 @@ export class SpooledCapture implements RdbSource {
     partition: SpooledPartition,
     records: LiveRecords,
     remarks: Remarks,
-  ): Generator<RdbKey | undefined, void, undefined> {
+  ): Generator<CapturedKey | undefined, void, undefined> {
     const { cut } = partition;
     const { record } = records;
     while (records.next()) {
@@ -91,7 +91,7 @@ export class SpooledCapture implements RdbSource {
   }
 }
 
-class SpooledKey implements RdbKey {
+class SpooledKey implements CapturedKey {
   readonly database: number;
   readonly name: Uint8Array;
   readonly expiresAtMs: number | null;

@@ -27,6 +27,7 @@ export interface CapturedKey {
   readonly database: number;
   readonly name: Uint8Array;
   readonly expiresAtMs: number | null;
+  readonly value: ValueSource;
   /** Yields the type byte and the value, without a DUMP footer. The caller owns the parts. */
   encode(format: RdbFormat): Iterable<Uint8Array>;
   expiringFields(): Iterable<readonly [name: Uint8Array, atMs: number]>;
@@ -44,15 +45,11 @@ export interface Capture {
   close(): Promise<void>;
 }
 
-export interface RdbKey extends CapturedKey {
-  readonly value: ValueSource;
-}
-
 export interface RdbSource extends Capture {
   /** The time of the last cut, in ms since 1970. */
   readonly atMs: number;
   /** Works like `keys`, without a promise for each key. Undefined marks a pause. */
-  batches(remarks: Remarks): AsyncIterable<Iterable<RdbKey | undefined>>;
+  batches(remarks: Remarks): AsyncIterable<Iterable<CapturedKey | undefined>>;
 }
 
 const MAGIC: Readonly<Record<RdbFormat, string>> = {
@@ -90,7 +87,7 @@ export async function* writeRdb(
 
 function* writeKeys(
   out: RdbWriter,
-  keys: Iterable<RdbKey | undefined>,
+  keys: Iterable<CapturedKey | undefined>,
   format: RdbFormat,
   remarks: Remarks,
 ): Paced<void> {

@@ -55,7 +55,7 @@ export const OURS: Scripts = {
   'what Redis has and dcache has not': [
     [
       'MIGRATE host 1',
-      "-ERR unknown command 'MIGRATE', with args beginning with: 'host' '1' ; Redis replication, RDB snapshots and AOF are not supported; use dcache cluster persist or dcache kv dump",
+      "-ERR unknown command 'MIGRATE', with args beginning with: 'host' '1' ; Redis replication and AOF are not supported; use dcache cluster persist or dcache backup",
     ],
     [
       'VADD 0 1',
