@@ -76,6 +76,7 @@ function reportLosses(captured: CapturedKey, key: Buffer, leftOut: LeftOut): voi
   const { value } = captured;
   const [expiring] = captured.expiringFields();
   if (expiring !== undefined) leftOut.add('field-expiry', key, 'field TTLs need Redis 7.4 or Valkey 9');
+  if (value instanceof Uint8Array) return;
   if (value.of === 'stream' && value.byName !== undefined && finished(needsActiveTimes(value.byName)))
     leftOut.add('metadata', key, 'the `inactive` time of its consumers became their `idle` time');
 }

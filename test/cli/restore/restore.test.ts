@@ -115,7 +115,7 @@ for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
       ['restore', '-', '--replace'],
       ['restore', aof, '--replace'],
       ['kv', 'load', aof],
-      ['backup', backup],
+      ['backup', backup, '--allow', 'metadata'],
       ['restore', backup, '--replace'],
     ]) {
       await expectExit(0, args, readFileSync(rdb));
