@@ -25,7 +25,7 @@ import {
   setUser,
 } from '../grpc/cluster-client.js';
 import { protectsNodes } from '../security/node-security.js';
-import { hashPassword } from '../security/passwords.js';
+import { checkPassword, hashPassword } from '../security/passwords.js';
 import { DcacheError } from '../base/errors.js';
 import { releaseOf } from '../cluster/cluster-version.js';
 import { type Feature, FEATURE_VERSIONS, featuresOf } from '../compat/features.js';
@@ -33,7 +33,7 @@ import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
 import { reportLoss, type GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
 import { isPersist, PERSIST_CHOICE } from '../cluster/membership/members.js';
-import { requireUsers, type UserChange } from '../cluster/users/users.js';
+import { requireUsers, type UserChange, type Users } from '../cluster/users/users.js';
 import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
@@ -182,7 +182,7 @@ export class NodeAdmin implements ClusterAdmin {
     }
     if (setting.channels !== undefined) this.requireFeature('channelPermissions', 'channel permissions');
     await this.atLeaderWithUsers(
-      async (control) => control.changeUser(await withHash(setting)),
+      async (control) => control.changeUser(await withHash(setting, await control.users())),
       (address) => setUser(address, setting, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
   }
@@ -299,8 +299,14 @@ export class NodeAdmin implements ClusterAdmin {
 }
 
 /** Replaces the password with its hash, so that the plaintext goes no further. */
-async function withHash({ password, ...rest }: UserSetting): Promise<UserChange> {
+async function withHash({ password, ...rest }: UserSetting, users: Users): Promise<UserChange> {
   if (password === undefined) return rest;
   if (password.type === 'none') return { ...rest, password };
+  if (password.type === 'replace') {
+    // A connection stays authenticated while its hash exists, so a password that remains valid keeps its hash.
+    for (const hash of users.find(({ name }) => name === rest.name)?.passwords ?? []) {
+      if (await checkPassword(password.text, [hash])) return { ...rest, password: { type: 'replace', hash } };
+    }
+  }
   return { ...rest, password: { type: password.type, hash: await hashPassword(password.text) } };
 }
