@@ -5,6 +5,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { renderChartFiles } from './generate/chart.mjs';
 import { generateDescriptors } from './generate/descriptors.mjs';
 import { GENERATED_FOLDER, generateGrpc } from './generate/grpc.mjs';
 import { loadManifest, renderManifest } from './generate/manifest.mjs';
@@ -51,7 +52,7 @@ async function generate(args) {
     absent: (await compiled('redis/commands/unsupported-commands.js')).UNSUPPORTED_COMMANDS,
   });
   const pages = await renderPages({ manifest, errors: ERRORS, exitCodes: EXIT_CODES, metrics: METRICS, redisCommands });
-  stale.push(...reconcile(new Map([...renderManifest(manifest), ...pages]), [], check));
+  stale.push(...reconcile(new Map([...renderManifest(manifest), ...pages, ...renderChartFiles()]), [], check));
   if (stale.length === 0) return;
   if (!check) {
     for (const path of stale) say(`wrote ${path}`);

@@ -13,6 +13,7 @@ const LONG = [
   'test/redis/collections/{backlog,large-collections}.test.ts',
   'test/simulator/{directed/scenarios,many-seeds,minimize/minimize}.test.ts',
   'test/docs/{client-failover,code-blocks}.test.ts',
+  'test/deploy/recipes.test.ts',
   'test/actors/ecc/memory-{cap,reclaim}.test.ts',
 ];
 

@@ -19,7 +19,12 @@ jobs:
           node-version: '24'
           cache: npm
       - run: npm ci
+      - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
       - run: npm test -- --all --only lint,types,generated,architecture,format,proto
+        env:
+          HELM: helm
   tests:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -169,12 +169,12 @@ describe('the manifests for Kubernetes', () => {
     for (const { spec } of services) expect(spec.ports).toContainEqual({ name: 'sentinel', port: 7701 });
   });
 
-  it('ask for what nodes answer, and let as many be missing as may fail', () => {
+  it('ask for what nodes answer, and let a drain evict one at a time', () => {
     for (const { httpGet } of [container?.livenessProbe, container?.readinessProbe].flatMap((probe) => probe ?? [])) {
       expect(ROUTES[httpGet.path]?.needs).toBeUndefined();
       expect(container?.ports.find(({ name }) => name === httpGet.port)?.containerPort).toBe(7401);
     }
-    expect(documents.find(({ kind }) => kind === 'PodDisruptionBudget')?.spec).toMatchObject({ maxUnavailable: 2 });
+    expect(documents.find(({ kind }) => kind === 'PodDisruptionBudget')?.spec).toMatchObject({ maxUnavailable: 1 });
     expect(names).toHaveLength(5);
   });
 });
@@ -209,7 +209,10 @@ describe('whoever starts and stops nodes', () => {
 
 describe('the example settings for systemd', () => {
   it('give Sentinel clients addresses that other machines reach', async () => {
-    const lines = read('deploy/README.md').matchAll(/^ {4}(DCACHE_\w+)=(\S+)$/gm);
+    const lines = read('deploy/README.md')
+      .replaceAll('$ID', 'n1')
+      .replaceAll('$ADDRESS', '10.0.0.1')
+      .matchAll(/^ {4}(DCACHE_\w+)=(\S+)$/gm);
     const environment = Object.fromEntries([...lines].map(([, name = '', value = '']) => [name, value] as const));
     expect(await configOf(environment)).toMatchObject({
       redis: { address: '10.0.0.1:7501', isShared: true },

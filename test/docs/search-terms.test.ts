@@ -31,7 +31,7 @@ const TERMS: Readonly<Record<string, readonly string[]>> = {
   'docs/operations/troubleshooting.md': ['troubleshooting', 'hot key', 'big key'],
   'docs/operations/upgrade.md': ['rolling', 'rollback'],
   'docs/reference/performance.md': ['throughput', 'latency'],
-  'deploy/README.md': ['Helm', 'Kubernetes'],
+  'docs/operations/kubernetes.md': ['Helm', 'Kubernetes'],
 };
 
 const index = read('docs/README.md').split('\n');

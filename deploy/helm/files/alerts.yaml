@@ -1,0 +1,103 @@
+# Copied from deploy/alerts.yaml by `npm run generate`.
+# Alerts for Prometheus. Each links to its runbook in docs/operations/alerts.md. The rules expect the scrape job "dcache".
+groups:
+  - name: dcache
+    rules:
+      - alert: DcacheNodeDown
+        expr: up{job="dcache"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is unreachable'
+          runbook: docs/operations/alerts.md#dcachenodedown
+      - alert: DcacheNoLeader
+        expr: dcache_raft_has_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has no Raft leader'
+          runbook: docs/operations/alerts.md#dcachenoleader
+      - alert: DcacheLessRedundant
+        expr: dcache_groups_in_sync < dcache_groups
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'some groups have reduced redundancy'
+          runbook: docs/operations/alerts.md#dcachelessredundant
+      - alert: DcacheDataLost
+        expr: dcache_lost_groups > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} groups have lost more shards than the erasure code tolerates'
+          runbook: docs/operations/alerts.md#dcachedatalost
+      - alert: DcacheLossNotAcknowledged
+        expr: dcache_loss_unacknowledged_groups > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'unacknowledged data loss: a cold start, a rollback to disk or a declared loss ({{ $labels.loss }})'
+          runbook: docs/operations/alerts.md#dcachelossnotacknowledged
+      - alert: DcacheRequestsFail
+        expr: >-
+          sum by (job) (rate(dcache_requests_total{code=~"NO_LEADER|NOT_ENOUGH_NODES|OVERLOADED|DEADLINE_EXCEEDED|OUTCOME_UNKNOWN|ECC_UNDECODABLE|INTERNAL"}[5m]))
+          > 0.01 * sum by (job) (rate(dcache_requests_total[5m]))
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'more than 1% of requests fail'
+          runbook: docs/operations/alerts.md#dcacherequestsfail
+      - alert: DcacheSlowNode
+        expr: >-
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(dcache_event_loop_delay_seconds_bucket[5m]))) > 0.05
+          and on (job, instance) histogram_quantile(0.99, sum by (job, instance, le) (rate(dcache_event_loop_delay_seconds_bucket[5m])))
+          > on (job) group_left () 4 * quantile by (job) (0.5, histogram_quantile(0.99, sum by (job, instance, le) (rate(dcache_event_loop_delay_seconds_bucket[5m]))))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is much slower than the others'
+          runbook: docs/operations/alerts.md#dcacheslownode
+      - alert: DcacheWritesRefused
+        expr: increase(dcache_refused_writes_total[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} rejects writes: a node is at its --max-memory'
+          runbook: docs/operations/alerts.md#dcachewritesrefused
+      - alert: DcacheMemoryAlmostFull
+        expr: >-
+          dcache_memory_bytes{of="free"} < on (job, instance) 0.05 * (dcache_memory_bytes{of="cap"} > 0)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has less than 5% of its --max-memory left'
+          runbook: docs/operations/alerts.md#dcachememoryalmostfull
+      - alert: DcacheDiskTooSmall
+        expr: dcache_disk_bytes{of="needed"} > ignoring(of) dcache_disk_bytes{of="free"}
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has too little disk space for its values'
+          runbook: docs/operations/alerts.md#dcachedisktoosmall
+      - alert: DcacheValuesNotOnDisk
+        expr: dcache_unsaved_groups > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has values that are not on disk and would be lost in a power failure'
+          runbook: docs/operations/alerts.md#dcachevaluesnotondisk
+      - alert: DcacheDamagedShards
+        expr: increase(dcache_scrubbed_shards_total{finding="unmended"}[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has found corrupt shards that it could not repair'
+          runbook: docs/operations/alerts.md#dcachedamagedshards
+      - alert: DcacheCertificateEnds
+        expr: dcache_certificate_days_left < 14
+        labels: { severity: warning }
+        annotations:
+          summary: 'a certificate of {{ $labels.instance }} expires in {{ $value }} days'
+          runbook: docs/operations/alerts.md#dcachecertificateends
+      - alert: DcacheWrongPasswords
+        expr: increase(dcache_failed_logins_total[5m]) > 50
+        labels: { severity: warning }
+        annotations:
+          summary: 'repeated failed logins on {{ $labels.instance }}'
+          runbook: docs/operations/alerts.md#dcachewrongpasswords

@@ -1,0 +1,72 @@
+{{/* Pod names are node IDs, which have at most 32 characters. */}}
+{{- define "dcache.name" -}}
+{{- $name := .Values.fullnameOverride | default .Release.Name -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,28}$" $name) -}}
+{{- fail (printf "the name %q must start with a letter and have at most 29 letters, digits and dashes; set fullnameOverride" $name) -}}
+{{- end -}}
+{{- $name -}}
+{{- end }}
+
+{{/* Selectors use the label `app` instead, which the pods of Jobs must not have. */}}
+{{- define "dcache.labels" -}}
+app.kubernetes.io/name: dcache
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "dcache.secretName" -}}
+{{ .Values.auth.existingSecret | default (include "dcache.name" .) }}
+{{- end }}
+
+{{/* All users except admin, as a YAML map. */}}
+{{- define "dcache.users" -}}
+{{- $users := deepCopy (.Values.auth.users | default dict) -}}
+{{- if or (hasKey $users "admin") (hasKey $users "metrics") -}}
+{{- fail "auth.users cannot contain admin or metrics, which the chart defines; choose another name" -}}
+{{- end -}}
+{{- if .Values.serviceMonitor.enabled -}}
+{{- $_ := set $users "metrics" (dict "role" "read" "prefixes" (list "dcache-metrics:")) -}}
+{{- end -}}
+{{- toYaml $users -}}
+{{- end }}
+
+{{/* The fields that all pods share. */}}
+{{- define "dcache.pod" -}}
+automountServiceAccountToken: false
+# Service links would add variables that start with DCACHE_.
+enableServiceLinks: false
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $field, $value := dict "imagePullSecrets" .Values.image.pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations }}
+{{- with $value }}
+{{ $field }}:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all containers share. */}}
+{{- define "dcache.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* A container that runs a script of dcache commands against the cluster. */}}
+{{- define "dcache.jobContainer" -}}
+{{ include "dcache.container" . }}
+resources:
+  {{- toYaml .Values.jobResources | nindent 2 }}
+env:
+  - { name: DCACHE_ENDPOINTS, value: '{{ include "dcache.name" . }}:7101' }
+  - { name: DCACHE_CLUSTER_SECRET_FILE, value: /secrets/cluster-secret }
+command: [tini, -g, --, sh, -ec]
+{{- end }}
+
+{{- define "dcache.clusterSecretVolume" -}}
+- name: secrets
+  secret:
+    secretName: {{ include "dcache.secretName" . }}
+    items: [{ key: cluster-secret, path: cluster-secret }]
+{{- end }}

@@ -1,0 +1,11 @@
+# A drain evicts one node at a time, which leaves any further redundancy for failures.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "dcache.name" . }}
+  labels:
+    {{- include "dcache.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: {{ include "dcache.name" . }} }

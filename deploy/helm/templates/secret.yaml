@@ -1,0 +1,22 @@
+{{- if not .Values.auth.existingSecret -}}
+{{- $name := include "dcache.name" . -}}
+{{- /* An upgrade keeps the existing values: a node with a new cluster secret could not rejoin. */ -}}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict -}}
+{{- $keys := list "cluster-secret" "admin-password" -}}
+{{- range keys (include "dcache.users" . | fromYaml) -}}
+{{- $keys = append $keys (printf "%s-password" .) -}}
+{{- end -}}
+{{- range $keys -}}
+{{- $_ := set $data . (get $data . | default (randAlphaNum 48 | b64enc)) -}}
+{{- end -}}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "dcache.labels" . | nindent 4 }}
+  # The volumes outlive the release, so their credentials do too.
+  annotations: { helm.sh/resource-policy: keep }
+data:
+  {{- toYaml $data | nindent 2 }}
+{{- end }}

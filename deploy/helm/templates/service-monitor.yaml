@@ -1,0 +1,39 @@
+{{- if .Values.serviceMonitor.enabled -}}
+{{- $name := include "dcache.name" . -}}
+# The Prometheus Operator reads the user name from a Secret too.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-metrics-user
+  labels:
+    {{- include "dcache.labels" . | nindent 4 }}
+data:
+  username: {{ b64enc "metrics" }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- merge (dict) .Values.serviceMonitor.labels (include "dcache.labels" . | fromYaml) | toYaml | nindent 4 }}
+spec:
+  # The alert rules and the Grafana dashboard expect the job "dcache".
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels: { app: {{ $name }}, app.kubernetes.io/component: nodes }
+  endpoints:
+    - port: http
+      interval: {{ .Values.serviceMonitor.interval }}
+      basicAuth:
+        username: { name: {{ $name }}-metrics-user, key: username }
+        password: { name: {{ include "dcache.secretName" . }}, key: metrics-password }
+      relabelings:
+        - { action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
+      {{- with .Values.tls.existingSecret }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ $name }}.{{ $.Release.Namespace }}.svc
+        ca:
+          secret: { name: {{ . }}, key: ca.crt }
+      {{- end }}
+{{- end }}

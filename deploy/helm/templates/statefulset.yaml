@@ -1,0 +1,168 @@
+{{- $name := include "dcache.name" . -}}
+{{- $isEcc := eq .Values.mode "ecc" -}}
+{{- $scheme := empty .Values.tls.existingSecret | ternary "HTTP" "HTTPS" -}}
+
+{{- if and (not $isEcc) (or .Values.k .Values.m) -}}
+{{- fail "k and m apply only to ecc mode; remove them" -}}
+{{- end -}}
+{{- if gt (add (max 1 .Values.k) (max 1 .Values.m)) (int64 .Values.founders) -}}
+{{- fail "k + m must not exceed founders" -}}
+{{- end -}}
+{{- $shape := printf "mode=%s,founders=%d,k=%d,m=%d" .Values.mode (int .Values.founders) (int .Values.k) (int .Values.m) -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" "dcache/shape" $shape -}}
+{{- if ne $installed $shape -}}
+{{- fail (printf "the cluster was founded with %s, which cannot change; use addedNodes to scale out" $installed) -}}
+{{- end -}}
+
+{{- $peers := list -}}
+{{- range until (int .Values.founders) -}}
+{{- $peers = append $peers (printf "%s-%d=%s-%d.%s-nodes:7201" $name . $name . $name) -}}
+{{- end -}}
+{{- /* Redis Cluster and Sentinel clients get names that also resolve in other namespaces. */ -}}
+{{- $host := printf "$(DCACHE_ID).%s-nodes" $name -}}
+{{- $clientHost := printf "%s.$(POD_NAMESPACE).svc" $host -}}
+{{- $settings := dict
+  "mode" .Values.mode
+  "peers" (join "," $peers)
+  "supervised" true
+  "max-memory" "auto"
+  "cluster-secret-file" "/secrets/cluster-secret"
+  "advertise-host" $host
+  "redis-listen" "0.0.0.0:7501"
+  "redis-cluster-listen" "0.0.0.0:7601"
+  "sentinel-listen" "0.0.0.0:7701"
+  "redis-advertise" $clientHost
+  "sentinel-advertise" $clientHost
+  "sentinel-master-advertise" $clientHost
+-}}
+{{- if $isEcc }}{{ $_ := set $settings "data-listen" "0.0.0.0:7301" }}{{ end -}}
+{{- with .Values.k }}{{ $_ := set $settings "k" . }}{{ end -}}
+{{- with .Values.m }}{{ $_ := set $settings "m" . }}{{ end -}}
+{{- if .Values.tls.existingSecret -}}
+{{- $settings = merge $settings (dict "tls-cert" "/tls/tls.crt" "tls-key" "/tls/tls.key") -}}
+{{- end -}}
+{{- range $flag, $value := .Values.settings -}}
+{{- if or (has $flag (list "id" "mode" "peers" "k" "m" "zone" "data-dir" "cluster-secret-file")) (hasSuffix "listen" $flag) -}}
+{{- fail (printf "settings.%s is set by the chart; remove it" $flag) -}}
+{{- end -}}
+{{- /* Helm reads an unquoted `on` or `off` as a boolean, which only switches accept. */ -}}
+{{- if and (kindIs "bool" $value) (not (has $flag (list "insecure" "redis-hang-up" "replace" "supervised"))) -}}
+{{- $value = ternary "on" "off" $value -}}
+{{- end -}}
+{{- $_ := set $settings $flag $value -}}
+{{- end -}}
+
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels:
+    app: {{ $name }}
+    {{- include "dcache.labels" . | nindent 4 }}
+  annotations:
+    dcache/shape: {{ $shape }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ add .Values.founders .Values.addedNodes }}
+  podManagementPolicy: Parallel
+  # Pods are replaced one at a time, each once the previous one is in sync.
+  updateStrategy: { type: RollingUpdate }
+  minReadySeconds: 5
+  selector:
+    matchLabels: { app: {{ $name }} }
+  template:
+    metadata:
+      labels:
+        app: {{ $name }}
+        {{- include "dcache.labels" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- include "dcache.pod" . | nindent 6 }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      # SIGTERM starts a graceful handover, which waits for any resync of another node. Killing the node earlier can lose data.
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: {{ $name }} }
+      # Requiring this too would exclude every host without a zone label.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: {{ $name }} }
+      containers:
+        - name: dcache
+          {{- include "dcache.container" . | nindent 10 }}
+          command: [tini, --, sh, -ec]
+          {{- if $isEcc }}
+          # Pods have the zone label of their host from Kubernetes 1.35 on. Without it, the host is the zone.
+          args: ['exec dcache node start --zone "${POD_ZONE:-$POD_HOST}"']
+          {{- else }}
+          args: [exec dcache node start]
+          {{- end }}
+          env:
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: POD_HOST
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            - name: POD_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
+            - name: DCACHE_ID
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            {{- range $flag, $value := $settings }}
+            - name: DCACHE_{{ $flag | upper | replace "-" "_" }}
+              value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+            {{- end }}
+          ports:
+            - { name: client, containerPort: 7101 }
+            - { name: control, containerPort: 7201 }
+            - { name: data, containerPort: 7301 }
+            - { name: http, containerPort: 7401 }
+            - { name: redis, containerPort: 7501 }
+            - { name: redis-cluster, containerPort: 7601 }
+            - { name: sentinel, containerPort: 7701 }
+          # The delay lets every machine remove this pod from its endpoints.
+          lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
+          # Liveness checks that the process responds, regardless of its peers.
+          livenessProbe:
+            httpGet: { path: /livez, port: http, scheme: {{ $scheme }} }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Readiness checks that the node is in sync, so that the next one may be stopped.
+          readinessProbe:
+            httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
+            periodSeconds: 2
+            timeoutSeconds: 2
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: secrets, mountPath: /secrets, readOnly: true }
+            {{- if .Values.tls.existingSecret }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+      volumes:
+        {{- include "dcache.clusterSecretVolume" . | nindent 8 }}
+        {{- with .Values.tls.existingSecret }}
+        - name: tls
+          secret: { secretName: {{ . }} }
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.storage.size }} }

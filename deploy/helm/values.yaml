@@ -1,0 +1,81 @@
+# The name of the StatefulSet and the client Service. It defaults to the name of the release.
+fullnameOverride: ''
+
+image:
+  # No image is published: build deploy/Dockerfile and push it to your registry.
+  repository: dcache
+  # The default is the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# These four values are permanent. With 0, k and m follow from the founders: 2 + 1 for three, and 3 + 2 for five.
+mode: ecc
+founders: 5
+k: 0
+m: 0
+
+# The number of pods beyond the founders. Announce each with `dcache cluster add` first.
+addedNodes: 0
+
+# Further node settings by flag name, such as `eviction: lru` (docs/reference/configuration.md).
+settings: {}
+
+# A node uses 90% of the memory limit minus 300 MiB for data. The memory request defaults to the limit.
+resources:
+  requests: { cpu: '1' }
+  limits: { memory: 1600Mi }
+
+storage:
+  # A stopping node writes all its data here, and a journal needs more (docs/operations/sizing.md#disk).
+  size: 2Gi
+  className: ''
+
+auth:
+  # A Secret with `cluster-secret`, and `NAME-password` for each user. Without it, the chart generates one.
+  existingSecret: ''
+  # The users besides `admin`. Each has a role, and optionally a list of key `prefixes`.
+  users:
+    app: { role: write }
+
+tls:
+  # A Secret with `tls.crt` and `tls.key` for the client and HTTP ports. The ServiceMonitor also needs `ca.crt`.
+  existingSecret: ''
+
+# A stopping node waits for any resync that depends on it. Killing it earlier can lose data.
+terminationGracePeriodSeconds: 3600
+podAnnotations: {}
+priorityClassName: ''
+nodeSelector: {}
+tolerations: []
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  seccompProfile: { type: RuntimeDefault }
+
+# The resources of the Jobs that set users and write backups.
+jobResources:
+  requests: { cpu: 100m, memory: 256Mi }
+
+# These two need the Prometheus Operator. Set the labels by which your Prometheus selects them.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+alerts:
+  enabled: false
+  labels: {}
+
+backup:
+  enabled: false
+  schedule: '0 3 * * *'
+  # The number of files to keep.
+  keep: 7
+  # A backup that takes longer is cancelled, so that it cannot block later ones.
+  deadlineSeconds: 7200
+  # Without an existing claim, the chart creates one. Allow keep + 2 times the size of the data.
+  existingClaim: ''
+  size: 32Gi
+  className: ''
