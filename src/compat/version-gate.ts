@@ -110,6 +110,7 @@ export function missingCommandError(feature: Feature, name: string): DcacheError
 /** Returns the feature that the request needs and the cluster lacks, among those that cannot be emulated. */
 function missingFeature(request: KvRequest, features: Features): Feature | undefined {
   if (!features.valkey9Commands && setsFieldExpiry(request)) return 'valkey9Commands';
+  if (!features.expiringCounts && request.type === 'count' && request.onlyExpiring) return 'expiringCounts';
   if (!features.collections && isAboutCollection(request)) return 'collections';
   if (!features.hashes && isAboutHash(request)) return 'hashes';
   return !features.scripts && isScripted(request) ? 'scripts' : undefined;

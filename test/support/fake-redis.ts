@@ -70,6 +70,8 @@ export class FakeRedis {
       case 'AUTH':
       case 'SELECT':
         return '+OK\r\n';
+      case 'INFO':
+        return bulk('');
       case 'DBSIZE':
         return `:${this.keys.size}\r\n`;
       case 'SCAN':

@@ -27,7 +27,7 @@ spec:
               args:
                 - |
                   cd /backups
-                  dcache backup "{{ $name }}-$(date -u +%Y%m%dT%H%M%SZ).rdb"
+                  dcache backup --allow metadata "{{ $name }}-$(date -u +%Y%m%dT%H%M%SZ).rdb"
                   ls -r {{ $name }}-????????T??????Z.rdb | tail -n +{{ add1 .Values.backup.keep }} | xargs -r rm
               volumeMounts:
                 - { name: backups, mountPath: /backups }

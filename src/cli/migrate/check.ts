@@ -100,6 +100,7 @@ export class SourceCheck {
     for (const [type, count] of this.types)
       if (!isSupported(type)) problems.add(`${count} keys have the unsupported type ${type}`);
     if (this.refusedKeys > MOST_NAMED) problems.add(`${this.refusedKeys - MOST_NAMED} more keys exceed a limit`);
+    for (const problem of redis.hidden.values()) problems.add(problem);
     let { bytes } = this;
     for (const each of this.classes.values())
       bytes += each.redisBytes * (each.samples === 0 ? 1 : each.sampledBytes / each.sampledRedisBytes);

@@ -51,6 +51,7 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
       topology: source.primaries.topology,
       tempDir,
       cutOver: follows ? cutOver.signal : undefined,
+      isResync: hasWritten,
       async prepare() {
         await prepareTarget(connection, hasWritten && mode === 'empty' ? 'replace' : mode);
         hasWritten = true;
@@ -76,6 +77,9 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
       } catch (error) {
         if (error instanceof PsyncDenied && !hasWritten) {
           view.note(`${error.message}, so its keys are scanned. ${SCAN_WARNING}`);
+          source.checkDatabases();
+          await prepareTarget(connection, mode);
+          hasWritten = true;
           return await scan(source, options);
         }
         if (!(error instanceof ResyncNeeded || (attempts > 1 && isTransient(error)))) throw error;
@@ -100,15 +104,14 @@ export async function copyFromRedis(source: RedisSource, options: ImportOptions)
   }
 }
 
-async function scan(source: RedisSource, { connection, mode, follows }: ImportOptions): Promise<Imported> {
+async function scan(source: RedisSource, { connection, follows }: ImportOptions): Promise<Imported> {
   const { leftOut } = source;
-  source.checkDatabases();
-  await prepareTarget(connection, mode);
   const progress = await startProgress(source.count(), true);
   const { loaded } = await withClient(connection, (client) =>
     setRecords(client, source.batches(), undefined, progress),
   );
   await loadLibraries([...(await source.primaries.libraries()).values()], { connection, leftOut });
+  source.reportHidden();
   if (follows) leftOut.add('command', Buffer.from('later writes'), '--follow needs PSYNC');
   return { method: 'scan', loaded, writes: 0, repaired: 0, leftOut };
 }

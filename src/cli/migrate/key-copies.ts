@@ -1,4 +1,5 @@
 /** Copies single keys from a primary, each with the replication offset at which it had that value. */
+import { DcacheError } from '../../base/errors.js';
 import { COLLECTIONS } from '../../store/collection.js';
 import type { Question, RedisConnection } from '../redis-source/connection.js';
 import type { LeftOut } from '../redis-source/left-out.js';
@@ -22,7 +23,9 @@ export interface KeyCopy extends SourceKey {
 /** Returns the replication offset in a reply to ROLE. */
 export function offsetIn(role: unknown): number {
   const items = role as readonly unknown[];
-  return Number(String(items[0]) === 'master' ? items[1] : items[4]);
+  const offset = Number(String(items[0]) === 'master' ? items[1] : items[4]);
+  if (offset >= 0) return offset;
+  throw new DcacheError('UNREACHABLE', 'the source is a replica that has lost its primary');
 }
 
 /** Returns the copies in the order of their offsets. Each has its own transaction, since keys may be in any slot. */

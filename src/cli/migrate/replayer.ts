@@ -43,7 +43,6 @@ export interface ReplayerDeps {
 const IGNORED: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish', 'cluster']);
 /** These commands have no keys, and may be repeated. */
 const IDEMPOTENT: ReadonlySet<string> = new Set(['flushall', 'flushdb', 'function', 'script']);
-const MOVING: ReadonlySet<string> = new Set(['rename', 'renamenx', 'move', 'copy', 'swapdb']);
 const PIPELINED_WRITES = 1_000;
 
 export class Replayer {
@@ -112,7 +111,7 @@ export class Replayer {
     const pipeline: Write[] = [];
     for (const write of writes) {
       const databases = databasesOf(write);
-      if (MOVING.has(write.name)) expiry.moves++;
+      if (write.name === 'swapdb') expiry.swaps++;
       if (databases.length > 0 && databases.every((each) => this.targetOf(each) === undefined)) {
         if (onlyDatabase === undefined)
           leftOut.add('database', subjectOf(write), `a write to database ${write.database}`);

@@ -33,6 +33,8 @@ export interface ReplicationDeps {
   readonly tempDir: string;
   /** If it is set, the stream is followed until it asks for the cut-over. */
   readonly cutOver: AbortSignal | undefined;
+  /** Whether an earlier attempt has written to the cluster. */
+  readonly isResync: boolean;
   /** Is called once all primaries have accepted the replica. */
   readonly prepare: () => Promise<void>;
   readonly onStatus: (status: Status) => void;
@@ -102,6 +104,8 @@ export class Replication {
     });
     await Promise.all(this.links.map(async (link) => this.start((await link.attach())(cutOver !== undefined))));
     await this.deps.prepare();
+    // The deletion of a library may have been missed.
+    if (this.deps.isResync) await target?.ask(0, [['call', 'FUNCTION', 'FLUSH']]);
     const databases: number[] = [];
     for (const [i, link] of this.links.entries()) {
       const onProgress = (_: number, keys: number): void => {
@@ -123,7 +127,11 @@ export class Replication {
       this.start(this.watchTopology());
       await this.follow(expiry, cutOver);
     }
-    await this.currentShards();
+    const shards = await this.currentShards();
+    const hasFailedOver = this.links.some(
+      ({ address }, i) => nameOf(address) !== nameOf(shards[i]?.address ?? address),
+    );
+    if (cutOver !== undefined && hasFailedOver) throw new ResyncNeeded('the source failed over during the cut-over');
   }
 
   private async follow(expiry: SuspendedExpiry, cutOver: AbortSignal): Promise<void> {

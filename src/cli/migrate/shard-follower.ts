@@ -17,6 +17,7 @@ const KEYS_A_REPAIR = 500;
 /** A write with an unknown outcome may still be on its way for this long, and must not land on a repaired key. */
 const SETTLE_MS = 2_000;
 const SETS_EXPIRY = /^h?(?:p?expire(?:at)?|persist)$/;
+const MOVES: ReadonlySet<string> = new Set(['rename', 'renamenx', 'move', 'copy']);
 /** The source also sends these commands when something expires. */
 const DELETES: ReadonlySet<string> = new Set(['del', 'unlink', 'hdel']);
 
@@ -47,8 +48,6 @@ export class ShardFollower {
   private epoch = 0;
   private source: RedisConnection | undefined;
   private failedAtMs = -Infinity;
-  /** Whether the commands were held up by an outage, during which their keys may have expired. */
-  private isLate = false;
   private isClosed = false;
 
   constructor(deps: FollowerDeps) {
@@ -112,7 +111,6 @@ export class ShardFollower {
     this.epoch = this.deps.link.epoch;
     this.copies = [];
     this.samples.length = 0;
-    this.isLate = true;
     this.disconnect();
   }
 
@@ -132,9 +130,7 @@ export class ShardFollower {
     const reached = this.samples
       .splice(0, this.samples.findLastIndex(({ offset }) => offset <= link.appliedOffset) + 1)
       .at(-1);
-    if (reached === undefined) return;
-    this.appliedUpToMs = reached.atMs;
-    if (performance.now() - reached.atMs < CAUGHT_UP_MS) this.isLate = false;
+    if (reached !== undefined) this.appliedUpToMs = reached.atMs;
   }
 
   private async install(copies: readonly KeyCopy[]): Promise<void> {
@@ -149,8 +145,8 @@ export class ShardFollower {
   }
 
   private onReply(write: Write, reply: unknown): void {
-    const { name, args } = write;
-    const { hasSiblings, expiry, leftOut } = this.deps;
+    const { name } = write;
+    const { hasSiblings, leftOut } = this.deps;
     if (hasSiblings && name.startsWith('flush')) throw new ResyncNeeded('one shard of the source was flushed');
     if (hasSiblings && name === 'restore-asking') throw new ResyncNeeded('the source is moving slots');
     this.counts.writes++;
@@ -158,18 +154,30 @@ export class ShardFollower {
     this.stale.onApplied(write);
     if (this.unknown.length > 0) this.sinceUnknown.push(write);
     if (reply instanceof Error) {
-      if (isTransient(reply)) [this.failedAtMs, this.isLate] = [performance.now(), true];
+      if (isTransient(reply)) {
+        this.failedAtMs = performance.now();
+        this.copies = [];
+      }
       if (name === 'swapdb') throw new ResyncNeeded('SWAPDB could not be applied');
       const keys = keysOf(write);
       if (keys === undefined) this.unknown.push({ write, error: reply });
       else if (keys.length > 0) this.stale.add(keys);
       // Every shard sends the deletion of a library.
       else if (!hasSiblings || !reply.message.includes('Library not found')) reportFailed(leftOut, write, reply);
-    } else if (SETS_EXPIRY.test(name)) {
-      const hadExpired = Array.isArray(reply) ? reply.includes(-2) : reply === 0;
-      const comparesShifted = name.startsWith('h') && !expiry.isResumed && /^[gl]t$/i.test(String(args[3]));
-      if (hadExpired || comparesShifted || this.isLate) this.stale.add(keysOf(write) ?? []);
-    }
+    } else if (this.mayHaveMetExpiry(write, reply)) this.stale.add(keysOf(write) ?? []);
+  }
+
+  /** Returns whether a write may have had another effect than at the source, because expiry differs here. */
+  private mayHaveMetExpiry({ name, args }: Write, reply: unknown): boolean {
+    const { state } = this.deps.expiry;
+    // The key may take a shifted time past the scan that restores them.
+    if (MOVES.has(name)) return state === 'resuming';
+    if (name === 'set') return reply === null;
+    if (!SETS_EXPIRY.test(name)) return false;
+    if (Array.isArray(reply) ? reply.includes(-2) : reply === 0) return true;
+    if (name.startsWith('h') && state !== 'resumed' && /^[gl]t$/i.test(String(args[3]))) return true;
+    // A late write may have recreated a key that had expired only here.
+    return state !== 'suspended' && performance.now() - this.appliedUpToMs > CAUGHT_UP_MS;
   }
 
   private async resolveUnknown(): Promise<void> {

@@ -19,12 +19,13 @@ const PAGE_ITEMS = 1_000;
 type Page = readonly [cursor: Buffer, items: Buffer[]];
 
 export class SuspendedExpiry {
-  /** The number of commands that may have carried a shifted time to another key, past a running scan. */
-  moves = 0;
+  /** The number of SWAPDB commands, which may take shifted times past a running scan. */
+  swaps = 0;
+  /** Callers only read it. */
+  state: 'suspended' | 'resuming' | 'resumed' = 'suspended';
   private readonly target: Target;
   private readonly leftOut: LeftOut;
   private readonly startMs = Date.now();
-  private state: 'suspended' | 'resuming' | 'resumed' = 'suspended';
   private readonly hasShifted = { keys: false, fields: false };
 
   constructor(target: Target, leftOut: LeftOut) {
@@ -54,13 +55,12 @@ export class SuspendedExpiry {
   async resume(signal?: AbortSignal): Promise<void> {
     this.state = 'resuming';
     for (let mayRemain = true; mayRemain;) {
-      const { moves } = this;
-      let restored = 0;
+      const { swaps } = this;
       for (let database = 0; database < DATABASES; database++) {
-        if (this.hasShifted.keys) restored += await this.scan(database, 'keys', signal);
-        if (this.hasShifted.fields) restored += await this.scan(database, 'fields', signal);
+        if (this.hasShifted.keys) await this.scan(database, 'keys', signal);
+        if (this.hasShifted.fields) await this.scan(database, 'fields', signal);
       }
-      mayRemain = restored > 0 && this.moves !== moves;
+      mayRemain = this.swaps !== swaps;
     }
     this.state = 'resumed';
   }
@@ -70,24 +70,21 @@ export class SuspendedExpiry {
     return offsetMs >= 0 && offsetMs < WINDOW_MS;
   }
 
-  /** Returns the number of times restored. */
-  private async scan(database: number, of: 'keys' | 'fields', signal: AbortSignal | undefined): Promise<number> {
+  private async scan(database: number, of: 'keys' | 'fields', signal: AbortSignal | undefined): Promise<void> {
     const filter = of === 'fields' ? ['TYPE', 'hash'] : [];
-    let restored = 0;
     let cursor = '0';
     do {
       signal?.throwIfAborted();
-      restored += await this.target.exclusively(async () => {
+      await this.target.exclusively(async () => {
         const [page] = await this.ask(database, [['scanBuffer', cursor, 'COUNT', PAGE_ITEMS, ...filter]]);
         const [next, keys] = page as Page;
         cursor = next.toString();
         return of === 'keys' ? this.restoreKeys(database, keys) : this.restoreFields(database, keys);
       });
     } while (cursor !== '0');
-    return restored;
   }
 
-  private async restoreKeys(database: number, keys: readonly Buffer[]): Promise<number> {
+  private async restoreKeys(database: number, keys: readonly Buffer[]): Promise<void> {
     const times = await this.ask(
       database,
       keys.map((key) => ['pexpiretime', key]),
@@ -95,11 +92,10 @@ export class SuspendedExpiry {
     const writes = keys.flatMap((key, i): Question[] =>
       this.isShifted(times[i]) ? [['pexpireat', key, Number(times[i]) - SHIFT_MS]] : [],
     );
-    return (await this.ask(database, writes)).length;
+    await this.ask(database, writes);
   }
 
-  private async restoreFields(database: number, keys: readonly Buffer[]): Promise<number> {
-    let restored = 0;
+  private async restoreFields(database: number, keys: readonly Buffer[]): Promise<void> {
     for (let open = keys.map((key) => ({ key, cursor: '0' })); open.length > 0;) {
       const pages = await this.ask(
         database,
@@ -120,10 +116,9 @@ export class SuspendedExpiry {
           return this.isShifted(atMs) ? [['call', 'HPEXPIREAT', key, atMs - SHIFT_MS, 'FIELDS', 1, name]] : [];
         }),
       );
-      restored += (await this.ask(database, writes)).length;
+      await this.ask(database, writes);
       open = read.filter(({ cursor }) => cursor !== '0');
     }
-    return restored;
   }
 
   private async ask(database: number, questions: readonly Question[]): Promise<unknown[]> {

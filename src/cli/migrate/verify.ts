@@ -41,6 +41,7 @@ export class Verifier {
     for (const name of new Set([...theirs.keys(), ...ours.keys()]))
       if (String(theirs.get(name)) !== String(ours.get(name)))
         this.add({ name, problem: 'the function library differs' });
+    for (const problem of this.redis.hidden.values()) this.add({ name: 'not compared', problem });
     await this.redis.checkSlots();
     return this.verdict;
   }

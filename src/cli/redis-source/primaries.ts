@@ -20,6 +20,8 @@ const PAGE_KEYS = 1_000;
 export class Primaries {
   readonly topology: Topology;
   readonly connections: RedisConnection[] = [];
+  /** What `keyspaces` and `libraries` may have missed, and why. */
+  readonly hidden = new Map<'database' | 'function', string>();
   private readonly shards: readonly Shard[];
   private readonly shardOfSlot = new Uint16Array(SLOT_COUNT);
 
@@ -61,14 +63,17 @@ export class Primaries {
       await connection.select(database ?? 0);
       const [size] = await connection.ask([['dbsize']]);
       found.push({ connection, database: database ?? 0, keys: typeof size === 'number' ? size : undefined });
-      if (database === undefined) found.push(...(await otherKeyspaces(connection)));
+      if (database === undefined) found.push(...(await otherKeyspaces(connection, this.hidden)));
     }
     return found;
   }
 
-  /** Returns the source code of the function libraries by name. A server that lacks or denies FUNCTION has none. */
+  /** Returns the source code of the function libraries by name. A server that lacks FUNCTION has none. */
   async libraries(): Promise<ReadonlyMap<string, Buffer>> {
     const replies = await Promise.all(this.connections.map((connection) => connection.ask([LIST_LIBRARIES])));
+    for (const [reply] of replies)
+      if (reply instanceof Error && !reply.message.startsWith('ERR'))
+        this.hidden.set('function', `functions cannot be listed: ${reply.message}`);
     return new Map(replies.flatMap(([reply]) => [...librariesIn(reply)]));
   }
 
@@ -103,7 +108,7 @@ export async function* scanKeys(askOne: (question: Question) => Promise<unknown>
   } while (cursor !== '0');
 }
 
-async function otherKeyspaces(connection: RedisConnection): Promise<readonly Keyspace[]> {
+async function otherKeyspaces(connection: RedisConnection, hidden: Primaries['hidden']): Promise<readonly Keyspace[]> {
   const [info] = await connection.ask([['info', 'keyspace']]);
   if (typeof info === 'string') {
     const lines = [...info.matchAll(/^db([1-9]\d*):keys=(\d+)/gm)];
@@ -111,11 +116,13 @@ async function otherKeyspaces(connection: RedisConnection): Promise<readonly Key
   }
   const found: Keyspace[] = [];
   // A user who may not list the databases may still be allowed to select them.
-  if (info instanceof Error && info.message.startsWith('NOPERM')) {
-    for (let database = 1; database < DATABASES && (await connection.trySelect(database)) === undefined; database++) {
-      const [size] = await connection.ask([['dbsize']]);
-      if (size !== 0) found.push({ connection, database, keys: typeof size === 'number' ? size : undefined });
-    }
+  for (let database = 1; database < DATABASES; database++) {
+    const refusal = await connection.trySelect(database);
+    if (refusal?.message.startsWith('NOPERM'))
+      hidden.set('database', 'the user may not run INFO or SELECT, so only database 0 is visible');
+    if (refusal !== undefined) break;
+    const [size] = await connection.ask([['dbsize']]);
+    if (size !== 0) found.push({ connection, database, keys: typeof size === 'number' ? size : undefined });
   }
   return found;
 }

@@ -105,7 +105,9 @@ export function connectionProblem(name: string, error: Error): DcacheError {
 }
 
 export function replyProblem(name: string, error: Error): DcacheError {
-  return problemOf(REPLY_PROBLEMS, name, error.message, error);
+  // The reply to an unknown command repeats its arguments, which may be a password.
+  const [text = ''] = error.message.split(', with args');
+  return problemOf(REPLY_PROBLEMS, name, text, new Error(text));
 }
 
 function problemOf(problems: readonly Problem[], name: string, text: string, cause: Error): DcacheError {

@@ -77,6 +77,11 @@ export class RedisSource {
     await this.primaries.checkSlots();
   }
 
+  /** Adds what the user was not allowed to list to the omissions. Release 0.3.0 did not need those permissions. */
+  reportHidden(): void {
+    for (const [kind, reason] of this.primaries.hidden) this.leftOut.addTolerated(kind, Buffer.from('unknown'), reason);
+  }
+
   close(): void {
     this.primaries.close();
   }

@@ -139,6 +139,7 @@ test('keys that end or change between two questions are no errors', async () => 
 
 test.each([
   ['AUTH', 'WRONGPASS invalid username-password pair', 'INVALID_ARGUMENT', /rejected the user/],
+  ['AUTH', "ERR unknown command 'auth', with args beginning with: 'secret'", 'INVALID_ARGUMENT', /'auth'$/],
   ['CLUSTER', 'NOAUTH Authentication required.', 'INVALID_ARGUMENT', /requires a password: redis:/],
   ['CLUSTER', 'LOADING Redis is loading the dataset in memory', 'UNREACHABLE', /still loading/],
   ['SCAN', 'NOPERM this user has no permissions', 'INVALID_ARGUMENT', /it needs SCAN/],
@@ -227,4 +228,17 @@ test('all databases are read, each key with its own, and with a number that one 
   for await (const batch of one.batches()) batches.push(...batch.records);
   one.close();
   expect(batches.map(({ key }) => String(key))).toEqual(['a']);
+});
+
+test('without INFO the databases are probed, and what the user may not list is reported', async () => {
+  const redis = await redisWith({ a: { value: 'v' } });
+  redis.answer = (name, [index]) => {
+    if (name === 'INFO') return '-ERR unknown command\r\n';
+    return name === 'FUNCTION' || (name === 'SELECT' && index === '2') ? '-NOPERM denied\r\n' : undefined;
+  };
+  const source = await RedisSource.open(parseRedisAddress(`redis://127.0.0.1:${redis.port}`), 5_000);
+  await source.primaries.libraries().finally(() => source.close());
+  source.reportHidden();
+  expect(source.count()).toBe(2);
+  expect(() => source.leftOut.check([])).toThrow('--allow database,function');
 });

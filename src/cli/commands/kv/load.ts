@@ -127,6 +127,7 @@ export default class KvLoad extends BaseCommand {
         connection: flags,
         leftOut: source.leftOut,
       });
+      source.reportHidden();
       return finish(source.leftOut, true);
     } finally {
       source.close();
