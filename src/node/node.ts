@@ -267,6 +267,7 @@ export class Node {
       scripts: this.scripts,
       registry: this.admin.registry,
       backups: new NodeBackups({
+        totals: service.activity.totals,
         dataFolder: config.dataFolder,
         dialer: this.security.dialer,
         report: () => this.admin.clusterReport(),

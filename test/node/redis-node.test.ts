@@ -38,6 +38,7 @@ test.each<[string, NodeOptions, boolean]>([
     registry,
     pubSub: newPubSub(service.topology),
     backups: new NodeBackups({
+      totals: { writes: 0 },
       dataFolder: 'data',
       dialer: PLAIN,
       report: () => NO_ADMIN.clusterReport(),

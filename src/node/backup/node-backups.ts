@@ -15,6 +15,7 @@ const FLUSH_BYTES = 32 * 1024 * 1024;
 export interface NodeBackupsDeps extends Pick<TakeCaptureDeps, 'dialer' | 'report'> {
   readonly dataFolder: string;
   readonly logger: Logger;
+  readonly totals: { readonly writes: number };
 }
 
 export class NodeBackups implements Backups {
@@ -74,10 +75,11 @@ export class NodeBackups implements Backups {
 
   async save(): Promise<string | undefined> {
     const startedAtMs = Date.now();
+    const savedWrites = this.deps.totals.writes;
     this.status = { ...this.status, startedAtMs };
     try {
       await this.withRdb((rdb) => this.replaceFile(rdb()));
-      this.status = { savedAtMs: Date.now(), saves: this.status.saves + 1, hasFailed: false };
+      this.status = { savedAtMs: Date.now(), saves: this.status.saves + 1, savedWrites, hasFailed: false };
       return undefined;
     } catch (error) {
       this.deps.logger.error(errorFields(error), `${DUMP_FILE} was not saved`);

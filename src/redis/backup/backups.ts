@@ -6,6 +6,8 @@ export interface SaveStatus {
   /** When the file was written or, without one, when the node started. */
   readonly savedAtMs: number;
   readonly saves: number;
+  /** The number of writes that this node's clients had made when the last successful save began. */
+  readonly savedWrites?: number;
   /** Whether the last save has failed. */
   readonly hasFailed: boolean;
   readonly lastDurationMs?: number;
@@ -24,14 +26,12 @@ export interface Backups {
 }
 
 /** Returns the `rdb_*` fields of INFO. */
-export function saveFields({
-  savedAtMs,
-  saves,
-  hasFailed,
-  lastDurationMs,
-  startedAtMs,
-}: SaveStatus): Record<string, string | number> {
+export function saveFields(
+  { savedAtMs, saves, hasFailed, lastDurationMs, startedAtMs, savedWrites = 0 }: SaveStatus,
+  writes: number,
+): Record<string, string | number> {
   return {
+    rdb_changes_since_last_save: writes - savedWrites,
     rdb_bgsave_in_progress: Number(startedAtMs !== undefined),
     rdb_last_save_time: Math.floor(savedAtMs / 1000),
     rdb_last_bgsave_status: hasFailed ? 'err' : 'ok',

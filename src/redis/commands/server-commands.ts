@@ -272,7 +272,7 @@ const SECTIONS: Sections = {
   memory: ({ node }) => memory(node),
   persistence: ({ node }) => ({
     loading: Number(node.isLoading),
-    ...saveFields(node.backups.status),
+    ...saveFields(node.backups.status, node.service.activity.totals.writes),
     aof_enabled: Number(node.logsWrites),
     loss_generation: node.service.topology.current.lossGenerations.reduce((sum, each) => sum + each, 0),
   }),

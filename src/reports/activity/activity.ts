@@ -34,8 +34,8 @@ export class Activity {
   /** The hits and misses since the node started. */
   allHits = 0;
   allMisses = 0;
-  /** The totals since the node started, which the node counts. */
-  readonly totals = { expiredKeys: 0, evictedKeys: 0, peakBytes: 0 };
+  /** The totals since the node started. */
+  readonly totals = { writes: 0, expiredKeys: 0, evictedKeys: 0, peakBytes: 0 };
   readonly metrics: Metrics;
   private reads = 0;
   private writes = 0;
@@ -83,8 +83,10 @@ export class Activity {
   }
 
   private onAnswered(request: KvRequest, ms: number, code: string, from: string | null): void {
-    if (isWrite(request) && !(request.type === 'transaction' && request.script?.readsOnly === true)) this.writes++;
-    else this.reads++;
+    if (isWrite(request) && !(request.type === 'transaction' && request.script?.readsOnly === true)) {
+      this.writes++;
+      this.totals.writes++;
+    } else this.reads++;
     const bucket = bucketOf(ms);
     this.latencies[bucket] = (this.latencies[bucket] ?? 0) + 1;
     this.busyKeys.onRequest(request);
