@@ -103,7 +103,7 @@ export class ReplicaSocket {
     return isTemporary ? replyProblem(this.name, new Error(text)) : new PsyncDenied(this.name, text);
   }
 
-  private async *until(mark: Buffer): AsyncGenerator<Buffer> {
+  private async *until(mark: Buffer): AsyncGenerator<Buffer, void> {
     for (let held: Buffer = Buffer.of(); ;) {
       const bytes = Buffer.concat([held, await this.read()]);
       const at = bytes.indexOf(mark);

@@ -40,7 +40,7 @@ export class RdbWriter extends ByteWriter {
     return true;
   }
 
-  private bigEndian(word: number): this {
+  bigEndian(word: number): this {
     for (let shift = 24; shift >= 0; shift -= 8) this.uint8(word >>> shift);
     return this;
   }
