@@ -58,6 +58,8 @@ export async function restoreFiles(input: Input, options: RestoreOptions): Promi
       `${input.name} is an AOF that ${why}, so it cannot be merged with the cluster's keys; load it into an empty cluster, or use dcache restore --replace`,
     );
   }
+  // Commands need the Redis port, so nothing is deleted unless it is reachable.
+  if (hasCommands) (await Replayer.open(connection, leftOut)).close();
   if (mode === 'replace') await prepareTarget(connection, mode);
   for (let attempt = 1; ; attempt++) {
     const ofAttempt = new LeftOut();
