@@ -93,7 +93,7 @@ export class NodeBackups implements Backups {
   private async replaceFile(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const path = join(this.folder, DUMP_FILE);
     const temporary = `${path}.tmp`;
-    const file = await open(temporary, 'w');
+    const file = await open(temporary, 'w', 0o600);
     try {
       let unflushedBytes = 0;
       for await (const chunk of chunks) {
