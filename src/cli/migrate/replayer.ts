@@ -169,7 +169,9 @@ export function keysOf(write: Write): readonly SourceKey[] | undefined {
   const command = COMMANDS.get(write.name);
   if (command === undefined || !hasArity(command, write.args.length)) return undefined;
   const keys = keysAmong(command, write.args.slice(1));
-  return databasesOf(write).flatMap((database) => keys.map((key) => ({ database, key })));
+  const databases = databasesOf(write);
+  if (write.name === 'copy') return keys.map((key, i) => ({ database: databases[i] ?? write.database, key }));
+  return databases.flatMap((database) => keys.map((key) => ({ database, key })));
 }
 
 export function reportFailed(leftOut: LeftOut, write: Write, { message }: Error): void {

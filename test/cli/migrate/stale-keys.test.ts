@@ -7,6 +7,7 @@ test.each([
   ['rename a b', ['0 a', '0 b']],
   ['zunionstore c 1 a', ['0 a', '0 c']],
   ['move a 3', ['0 a', '3 a']],
+  ['copy a b db 3', ['0 a', '3 b']],
   ['swapdb 2 0', ['0 a', '2 a']],
 ])('with a stale key a, %s leaves %j stale', (command, expected) => {
   const stale = new StaleKeys();
