@@ -106,11 +106,10 @@ async function openDirectory(path: string): Promise<Input> {
 
 async function openManifest(path: string): Promise<Input> {
   const names = parseManifest(await readFile(path, 'utf8'));
-  return {
-    name: path,
-    isOfRedis: true,
-    files: await Promise.all(names.map((name) => openFile(join(dirname(path), name)))),
-  };
+  const files = await Promise.all(names.map((name) => openFile(join(dirname(path), name))));
+  const damaged = files.find(({ name, head }) => name.endsWith('.rdb') && !RDB_MAGIC.test(head));
+  if (damaged !== undefined) throw new DcacheError('DATA_CORRUPT', `${damaged.name} is empty or is not an RDB file`);
+  return { name: path, isOfRedis: true, files };
 }
 
 async function refuseSinglePart(path: string): Promise<void> {
