@@ -100,11 +100,17 @@ export async function loadLibraries(
 ): Promise<void> {
   if (codes.length === 0) return;
   const command = ['FUNCTION', 'LOAD', 'REPLACE'].map((word) => Buffer.from(word));
-  const replayer = await Replayer.open(connection, leftOut);
+  let replayer: Replayer | undefined;
   try {
+    replayer = await Replayer.open(connection, leftOut);
     await replayer.apply(codes.map((code) => ({ args: [...command, code], endOffset: 0 })));
+  } catch (error) {
+    if (!(error instanceof DcacheError && (error.code === 'UNREACHABLE' || error.code === 'NOT_ALLOWED'))) throw error;
+    // The `kv load` of release 0.3.0 needed neither the Redis port nor this permission.
+    for (const code of codes)
+      leftOut.addTolerated('function', Buffer.from(/name=(\S+)/.exec(String(code))?.[1] ?? ''), error.message);
   } finally {
-    replayer.close();
+    replayer?.close();
   }
 }
 
