@@ -8,6 +8,16 @@ import { DcacheError, reasonOf } from '../base/errors.js';
 import type { Spool } from '../service/collect-capture.js';
 import { freeBytesIn } from './free-space.js';
 
+/** A backup leaves this much free, because a node's log may be on the same disk. */
+const RESERVE_BYTES = 128 * 1024 * 1024;
+
+/** Rejects with DISK_FULL unless this many bytes of a backup fit beside the reserve. */
+export async function requireSpace(folder: string, bytes: number): Promise<void> {
+  const [needed, free] = [bytes + RESERVE_BYTES, freeBytesIn(await statfs(folder))];
+  if (free < needed)
+    throw new DcacheError('DISK_FULL', `it needs ${presentBytes(needed)}, and ${presentBytes(free)} are free`);
+}
+
 /** All methods fail with DISK_FULL. */
 export class SpoolFile implements Spool {
   private readonly folder: string;
@@ -33,8 +43,7 @@ export class SpoolFile implements Spool {
   async reset(bytes: number): Promise<void> {
     this.length = 0;
     await this.file.truncate().catch(this.fail);
-    const freeBytes = freeBytesIn(await statfs(this.folder).catch(this.fail));
-    if (freeBytes < bytes) this.fail(`it needs ${presentBytes(bytes)}, and ${presentBytes(freeBytes)} are free`);
+    await requireSpace(this.folder, bytes).catch(this.fail);
   }
 
   async append(bytes: Uint8Array): Promise<number> {

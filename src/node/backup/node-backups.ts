@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path';
 import { DcacheError, reasonOf } from '../../base/errors.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { hasCode, syncFolder } from '../../disk/folders.js';
+import { requireSpace } from '../../disk/spool-file.js';
 import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
 import { Remarks } from '../../redis/backup/remarks.js';
 import { writeRdb } from '../../redis/dump/write-rdb.js';
@@ -97,6 +98,7 @@ export class NodeBackups implements Backups {
     try {
       let unflushedBytes = 0;
       for await (const chunk of chunks) {
+        if (unflushedBytes === 0) await requireSpace(this.folder, FLUSH_BYTES);
         await file.writeFile(chunk);
         unflushedBytes += chunk.length;
         if (unflushedBytes < FLUSH_BYTES) continue;
