@@ -3,8 +3,9 @@
  * the import survives a failover. The client batches the requests of concurrent writes, and a string or a small
  * collection is one request.
  */
-import { presentLine } from '../../base/bytes.js';
+import { presentLine, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
+import { LargeMap } from '../../base/large-map.js';
 import type { DcacheClient } from '../../client/client.js';
 import { requestsOf, setHash } from '../../client/hashes.js';
 import { endOf } from '../../redis/exec/command.js';
@@ -12,7 +13,7 @@ import type { Ask } from '../../service/ask.js';
 import { chunksOf } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
 import { shownName } from '../../store/databases.js';
-import type { Field } from '../../store/hashes/fields.js';
+import { type Field, hasExpiry } from '../../store/hashes/fields.js';
 import { ALWAYS, FOREVER, type Lifetime } from '../../store/requests.js';
 import { pause } from '../../system/pause.js';
 import type { KvRecord } from './record.js';
@@ -72,7 +73,7 @@ export class RecordWriter {
     return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
   }
 
-  /** A B-tree that lost pages while it was written would be unreadable, so it is checked, and deleted in that case. */
+  /** A collection that is evicted between two steps keeps only its later fields, so it is checked, and deleted then. */
   private async writeCollection(
     key: Buffer,
     of: Collection | undefined,
@@ -80,10 +81,12 @@ export class RecordWriter {
     lifetime: Lifetime,
   ): Promise<void> {
     await setHash(this.ask, key, fields, { lifetime, of });
-    const isTree = of === 'list' || of === 'zset' || of === 'stream';
-    if (!isTree || fitsOneRequest(fields)) return;
+    if (fitsOneRequest(fields)) return;
+    // A file may repeat a name, and a field with a TTL may have expired meanwhile.
+    const lasting = new LargeMap<true>();
+    for (const field of fields) if (!hasExpiry(field)) lasting.set(toLatin1(field.name), true);
     const state = await this.ask({ type: 'inspect', key });
-    if (state.type !== 'inspect' || !state.found || (state.fieldCount ?? 0) >= fields.length) return;
+    if (state.type !== 'inspect' || !state.found || (state.fieldCount ?? 0) >= lasting.size) return;
     await this.ask({ type: 'delete', key, condition: ALWAYS });
     throw new DcacheError(
       'STORE_FULL',
