@@ -60,6 +60,14 @@ export async function openInput(path: string): Promise<Input> {
   }
 }
 
+export async function isPipe(path: string): Promise<boolean> {
+  try {
+    return path === '-' || (await stat(path)).isFIFO();
+  } catch (error) {
+    throw unreadable(path, error);
+  }
+}
+
 function unreadable(path: string, error: unknown): unknown {
   if (!(error instanceof Error && 'syscall' in error)) return error;
   const problem = /:\d+$/.test(path)

@@ -16,7 +16,7 @@ import { isUrl, parseRedisAddress, type RedisAddress } from '../../redis-source/
 import { counted, LeftOut } from '../../redis-source/left-out.js';
 import { RedisSource } from '../../redis-source/redis-source.js';
 import { fetchReport } from '../../report-source.js';
-import { type Input, type InputFile, openInput, sizeOf } from '../../restore/redis-files.js';
+import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../restore/restore-files.js';
 
 export default class KvLoad extends BaseCommand {
@@ -92,8 +92,6 @@ export default class KvLoad extends BaseCommand {
     const url = sources.find(isUrl);
     if (url === undefined) {
       const encoding = flags.encoding === undefined ? undefined : checkEncoding(flags.encoding);
-      const inputs: Input[] = [];
-      for (const path of sources) inputs.push(await openInput(path));
       const leftOut = new LeftOut();
       const tell: Tell = (note, omission, isTolerated = false) => {
         notes.push(note);
@@ -107,14 +105,13 @@ export default class KvLoad extends BaseCommand {
         ttlMs,
         showsProgress,
       } as const;
-      for (const input of joinTextFiles(inputs)) {
+      let isOfRedis = false;
+      for await (const input of inputsOf(sources)) {
+        isOfRedis ||= input.isOfRedis;
         if (input.isOfRedis) add(await restoreFiles(input, options));
         else await load(batchesOf(input.files, { format: flags.format, encoding }, tell), sizeOf(input.files));
       }
-      return finish(
-        leftOut,
-        inputs.some(({ isOfRedis }) => isOfRedis),
-      );
+      return finish(leftOut, isOfRedis);
     }
     if (sources.length > 1)
       throw new DcacheError('INVALID_ARGUMENT', 'a running Redis must be the only source; remove the other arguments');
@@ -142,6 +139,21 @@ export default class KvLoad extends BaseCommand {
     for (const note of notes) this.logToStderr(note);
     return { loaded, seconds, ...(commands > 0 && { commands }), ...(notes.length > 0 && { notes }) };
   }
+}
+
+/** Opens all files before any is loaded, but a pipe only when it is next, since one program may fill several in order. */
+async function* inputsOf(paths: readonly string[]): AsyncGenerator<Input> {
+  const opened: (Input | string)[] = [];
+  for (const path of paths) opened.push((await isPipe(path)) ? path : await openInput(path));
+  const files: Input[] = [];
+  for (const each of opened) {
+    if (typeof each !== 'string') files.push(each);
+    else {
+      yield* joinTextFiles(files.splice(0));
+      yield await openInput(each);
+    }
+  }
+  yield* joinTextFiles(files);
 }
 
 /** Joins adjacent text files, so that they share a progress bar and a count of keys. */
