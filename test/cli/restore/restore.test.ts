@@ -90,6 +90,7 @@ const READS = [
 const redis7 = spawnSync('redis-server', ['--version']).status === 0 ? 'redis-server' : undefined;
 
 for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
+  // The newer servers are installed by .ci/run.
   test.skipIf(program === undefined)(`the RDB file and the AOF of ${name} are restored`, async () => {
     const flags = ['--appendonly', 'yes', '--appendfsync', 'always', '--aof-timestamp-enabled', 'yes'];
     const server = await startRedisServers(0, new AbortController().signal, undefined, flags, program);
@@ -170,6 +171,25 @@ test('a merged AOF neither builds on existing keys nor flushes them', async () =
   await expectExit(0, ['kv', 'load', fileOf(aofOf('incr n'))]);
   expect(await expectExit(2, ['kv', 'load', fileOf(aofOf('flushall'))])).toContain('FLUSHALL');
   expect(await target.mget('n', 'other')).toEqual(['1', 'x']);
+});
+
+test('an AOF with an empty base file is refused', async () => {
+  const manifest = join(cluster.folder, 'a.manifest');
+  writeFileSync(manifest, 'file a.1.base.rdb seq 1 type b\n');
+  writeFileSync(join(cluster.folder, 'a.1.base.rdb'), '');
+  expect(await expectExit(6, ['restore', manifest, '--replace'])).toContain('is empty');
+});
+
+test('without a Redis port, an AOF deletes nothing, and functions are an omission', async () => {
+  const other = await ProcessCluster.start({ mode: 'raft', nodes: 1 }, { 'redis-listen': 'off' });
+  onTestFinished(() => other.stop());
+  const at = ['--endpoints', other.endpoints.join(',')];
+  await expectExit(0, ['kv', 'set', 'old', '1', ...at]);
+  await expectExit(3, ['restore', fileOf(aofOf('incr n')), '--replace', ...at]);
+  await expectExit(0, ['kv', 'get', 'old', ...at]);
+  const file = fileOf(rdbOf(['\xf5\x0e#!lua name=lib']));
+  expect(await expectExit(6, ['restore', file, '--merge', ...at])).toContain('--allow function');
+  await expectExit(0, ['kv', 'load', file, ...at]);
 });
 
 test('a restore survives the death of a node', async () => {
