@@ -55,7 +55,10 @@ eccScene('a node that dies while it is refilled is refilled from the start, and 
   // An unthrottled refill can begin and end between two status requests.
   await scene.startAll({ 'recovery-rate': '1mb' });
   await untilRedundant(scene);
-  await fill(scene, scene.client(), 1);
+  const client = scene.client();
+  await fill(scene, client, 1);
+  // Only sealed segments are throttled, and the small values seal about one per partition.
+  for (let i = 0; i < 120; i++) await setAll(scene, client, [[`ballast ${i}`, 'x'.repeat(700_000)]]);
 
   await scene.node('n2').kill();
   for (let life = 0; life < 2; life++) {
