@@ -21,6 +21,7 @@ const ROOT = join(import.meta.dirname, '../..');
 /** Only base of src/: these tests are about the commands, and compile a dozen times. */
 const COPIED = [
   'bin',
+  'deploy',
   'proto/buf.yaml',
   'proto/buf.gen.yaml',
   'src/base',
