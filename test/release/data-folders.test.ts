@@ -24,6 +24,7 @@ interface Entry {
   readonly ttlMs?: number;
   /** From release 0.4.0 on. */
   readonly endsAtMs?: number;
+  readonly streamJson?: unknown;
 }
 
 interface Dump {
@@ -201,13 +202,19 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))('of $re
       for (const id of scene.founders) scene.choose(id, 'this build');
       await Promise.all(scene.founders.map((id) => scene.start(id, flags)));
       await scene.untilReady(...scene.founders);
-      expectSame(await dump(scene), then);
+      // This build adds a readable form to the fields that the release wrote for a stream.
+      const streamJson: unknown = expect.objectContaining({ entries: [{ id: '1-1', fields: ['a', 'b'] }] });
+      const entries = new Map(then.entries).set('stream', { ...then.entries.get('stream'), streamJson });
+      expectSame(await dump(scene), { ...then, entries });
       expect(await send(scene, reads)).toEqual(collections);
 
       // A rollback by way of a dump needs the earlier release to read what this build writes.
       const { stdout: input } = await scene.cli(['kv', 'dump', 'key 1']);
       expect(input).toContain('endsAtMs');
+      const { stdout: stream } = await scene.cli(['kv', 'dump', 'stream']);
       scene.commandsOf = 'old release';
+      expect(await scene.cli(['kv', 'load', '-'], { input: stream })).toMatchObject({ exitCode: 0 });
+      expect(await send(scene, reads)).toEqual(collections);
       expect(await scene.cli(['kv', 'load', '-'], { input })).toMatchObject({ exitCode: 0 });
     });
   });
