@@ -104,7 +104,9 @@ describe('generated files', () => {
   test('are written without --check, and then up to date', () => {
     expect(run('bin/generate.mjs').status).toBe(0);
     expect(readFileSync(join(clone, 'README.md'), 'utf8')).toContain('| `NO_LEADER` |');
-    expect(run('bin/generate.mjs', '--check')).toEqual({ status: 0, output: '' });
+    const hasHelm = spawnSync(process.env.HELM ?? 'helm', ['version']).status === 0;
+    const output = hasHelm ? '' : 'skipped deploy/kubernetes.yaml: helm is not installed\n';
+    expect(run('bin/generate.mjs', '--check')).toEqual({ status: 0, output });
   });
 
   test('are out of date when their source or they themselves change', () => {
