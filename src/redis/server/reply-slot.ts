@@ -101,7 +101,10 @@ export class ReplySlot extends InOrder {
       atMs: Date.now(),
       ms,
       type: command.name,
-      key: key === undefined ? EMPTY_BYTES : keyIn(this.database, key.subarray(0, MOST_LOGGED_BYTES)),
+      key:
+        key === undefined
+          ? EMPTY_BYTES
+          : keyIn(this.database, key.length > MOST_LOGGED_BYTES ? key.subarray(0, MOST_LOGGED_BYTES) : key),
       code: code?.slice(0, MOST_LOGGED_BYTES) ?? 'OK',
       from: authContext.address,
       clientName: name.slice(0, MOST_LOGGED_BYTES),

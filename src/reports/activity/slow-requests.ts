@@ -24,28 +24,40 @@ export interface SlowRequest {
   readonly clientName?: string | undefined;
 }
 
+type StoredRequest = Omit<SlowRequest, 'key'> & { readonly keyBytes: number };
+
+const keyOffset = (id: number): number => (id % MAX_SLOW_REQUESTS) * LONGEST_KEY_BYTES;
+
 export class SlowRequests {
   /** Requests that take at least this long are recorded. */
   thresholdMs = SLOW_MS;
-  private readonly requests: SlowRequest[] = [];
+  /** Holds up to twice the maximum, so that old entries are dropped in bulk. */
+  private requests: StoredRequest[] = [];
+  /** A ring with one slot for the key of each visible entry. The given key may be a view of a large buffer. */
+  private readonly keys = new Uint8Array(MAX_SLOW_REQUESTS * LONGEST_KEY_BYTES);
   private nextId = 0;
 
   /** The slow requests, newest first. */
   get all(): readonly SlowRequest[] {
-    return this.requests.toReversed();
+    return this.requests
+      .slice(-MAX_SLOW_REQUESTS)
+      .map(({ keyBytes, ...request }) => {
+        const at = keyOffset(request.id);
+        return { ...request, key: this.keys.slice(at, at + keyBytes) };
+      })
+      .toReversed();
   }
 
-  add(request: Omit<SlowRequest, 'id'>): void {
-    // The key may be a view of a large buffer.
-    this.requests.push({
-      ...request,
-      id: this.nextId++,
-      key: new Uint8Array(request.key.subarray(0, LONGEST_KEY_BYTES)),
-    });
-    if (this.requests.length > MAX_SLOW_REQUESTS) this.requests.shift();
+  /** Under overload every request is slow, so this allocates as little as it can. */
+  add({ atMs, ms, type, key, code, from, clientName }: Omit<SlowRequest, 'id'>): void {
+    const id = this.nextId++;
+    const keyBytes = Math.min(key.length, LONGEST_KEY_BYTES);
+    for (let i = 0, at = keyOffset(id); i < keyBytes; i++) this.keys[at + i] = key[i]!;
+    if (this.requests.push({ id, atMs, ms, type, keyBytes, code, from, clientName }) === 2 * MAX_SLOW_REQUESTS)
+      this.requests = this.requests.slice(MAX_SLOW_REQUESTS);
   }
 
   clear(): void {
-    this.requests.length = 0;
+    this.requests = [];
   }
 }
