@@ -106,6 +106,10 @@ export class SegmentKvStore implements KvStore {
     return this.segments.hasToEvict ? this.timeMs : this.segments.expirer.dueMs;
   }
 
+  isUpkeepDueAt(timeMs: number): boolean {
+    return this.segments.hasToEvict || this.segments.expirer.isDueAt(timeMs);
+  }
+
   get memoryRules(): MemoryRules {
     const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords, hasLargeElements } = this.segments.cap;
     return {

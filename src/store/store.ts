@@ -57,6 +57,8 @@ export interface KvStore {
    * yields a later one within a bounded number of attempts.
    */
   readonly upkeepDueMs: number;
+  /** Returns whether `upkeepDueMs` is reached at that time, usually without examining every segment. */
+  isUpkeepDueAt(timeMs: number): boolean;
   /**
    * Advances the log time to `timeMs`; an earlier time counts as the largest so far. Keys that have expired by then
    * cease to exist and are removed, over several calls if there are many.

@@ -59,6 +59,10 @@ export class MapStore implements KvStore {
     return this.logTimeMs;
   }
 
+  isUpkeepDueAt(timeMs: number): boolean {
+    return this.upkeepDueMs <= timeMs;
+  }
+
   get upkeepDueMs(): number {
     this.dropStaleExpiries();
     return this.expiries.peek()?.atMs ?? Infinity;

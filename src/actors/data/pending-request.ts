@@ -62,6 +62,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   mayHaveApplied = false;
   /** The node that it was forwarded to, or empty if none. */
   askedOf: NodeId | '' = '';
+  /** A script's keys as text, in raft mode, where a waiting script is examined in every event-loop iteration. */
+  keyNames: readonly string[] | undefined;
 
   // The partition's, in ecc mode, from when it is decided.
   decided: KvReply | undefined;

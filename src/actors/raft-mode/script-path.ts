@@ -37,7 +37,7 @@ export interface ScriptPathDeps {
 
 type Transaction = Extract<KvRequest, { readonly type: 'transaction' }>;
 
-/** Scripts that have keys in common. */
+/** Scripts that are connected by common keys. */
 interface Group {
   readonly keys: Set<string>;
   readonly scripts: PendingScript[];
@@ -150,25 +150,40 @@ export class ScriptPath {
         continue;
       }
       const keys = keysOf(pending);
-      const found = new Set(keys.flatMap((key) => groupOf.get(key) ?? []));
-      const [group = { keys: new Set<string>(), scripts: [] }] = found;
-      const isHeldUp = keys.some((key) => this.busy.has(key) || heldUp.has(key));
-      const [first] = group.scripts;
-      const isSeparate = first !== undefined && (this.separated.has(first) || this.separated.has(pending));
-      if (isHeldUp || isSeparate || found.size > 1 || group.scripts.length >= MOST_TOGETHER) {
+      const found: Group[] = [];
+      for (const key of keys) {
+        const group = groupOf.get(key);
+        if (group !== undefined && !found.includes(group)) found.push(group);
+      }
+      if (keys.some((key) => this.busy.has(key) || heldUp.has(key)) || !this.mayJoin(pending, found)) {
         for (const key of keys) heldUp.add(key);
         left.push(pending);
         continue;
       }
-      groups.add(group);
-      group.scripts.push(pending);
-      for (const key of keys) {
+      const [group = { keys: new Set<string>(), scripts: [] }, ...others] = found;
+      const addKey = (key: string): void => {
         group.keys.add(key);
         groupOf.set(key, group);
+      };
+      // The groups have no key in common, so their scripts may run in either order.
+      for (const other of others) {
+        groups.delete(other);
+        group.scripts.push(...other.scripts);
+        other.keys.forEach(addKey);
       }
+      groups.add(group);
+      group.scripts.push(pending);
+      keys.forEach(addKey);
     }
     this.waiting = left;
     return groups;
+  }
+
+  /** Returns whether the script may form one transaction with all of these groups. */
+  private mayJoin(pending: PendingScript, groups: readonly Group[]): boolean {
+    if (groups.length === 0) return true;
+    if (this.separated.has(pending) || groups.some(({ scripts }) => this.separated.has(scripts[0]!))) return false;
+    return groups.reduce((sum, { scripts }) => sum + scripts.length, 0) < MOST_TOGETHER;
   }
 
   private runTogether({ keys, scripts }: Group, wallMs: number): void {
@@ -259,11 +274,6 @@ export class ScriptPath {
   }
 }
 
-/** Caches each script's keys, because a waiting script is examined in every event-loop iteration. */
-const KEYS = new WeakMap<PendingScript, readonly string[]>();
-
 function keysOf(pending: PendingScript): readonly string[] {
-  const keys = KEYS.get(pending) ?? pending.request.requests.map(({ key }) => toLatin1(key));
-  KEYS.set(pending, keys);
-  return keys;
+  return (pending.keyNames ??= pending.request.requests.map(({ key }) => toLatin1(key)));
 }

@@ -111,18 +111,24 @@ export class UnloggedScripts {
   }
 
   /** Returns undefined if the script has changes after all. The flag comes from its sender, which may be any release. */
-  private runReadOnly({ script, requests }: ScriptedTransaction): KvReply | undefined {
+  private runReadOnly(request: ScriptedTransaction): KvReply | undefined {
     const { engine, beginReads, store } = this.deps;
     // Only the log expires keys (I2), so the script's clock stops short of the earliest expiry that is not logged yet.
-    const timeMs = Math.max(store.timeMs, Math.min(this.deps.readTimeMs(), store.upkeepDueMs - 1));
-    engine.begin(beginReads(), timeMs - store.clockOffsetMs, undefined, store.memoryRules.knowsCollections === true);
-    const { encodedReply, isStopped } = engine.run(script, requests);
+    const nowMs = this.deps.readTimeMs();
+    const timeMs = Math.max(store.timeMs, store.isUpkeepDueAt(nowMs) ? store.upkeepDueMs - 1 : nowMs);
+    const wallMs = timeMs - store.clockOffsetMs;
+    const lone = engine.runLone(request, this.readApplied, wallMs);
+    if (lone !== undefined && lone.write === undefined) return scriptReply(lone.encodedReply);
+    engine.begin(beginReads(), wallMs, undefined, store.memoryRules.knowsCollections === true);
+    const { encodedReply, isStopped } = engine.run(request.script, request.requests);
     return isStopped || engine.changes().length === 0 ? scriptReply(encodedReply) : undefined;
   }
 
+  /** It is one function for the life of the store, because the engine caches rank indexes by reader. */
+  private readonly readApplied: ReadKey = (request) => this.deps.store.read(request, this.deps.store.timeMs);
+
   private holds({ key, version, expiresAtMs }: SeenKey): boolean {
-    const { store } = this.deps;
-    const now = store.read({ type: 'inspect', key }, store.timeMs);
+    const now = this.readApplied({ type: 'inspect', key });
     if (now.type !== 'inspect') return false;
     return now.found ? now.version === version && now.expiresAtMs === expiresAtMs : version === 0;
   }

@@ -203,6 +203,14 @@ describe('scripts', () => {
     expect(scripts.map((script) => script())).toEqual([':1\r\n', ':1\r\n']);
   });
 
+  test('that a later one connects are one transaction with it', async () => {
+    const scripts = [['a'], ['b'], ['b', 'a'], ['b'], ['c']].map((keys) => execute(scripted(INCR, { keys })));
+    const proposals = await turn();
+    expect(logged(proposals)).toEqual([['increment', Array(4).fill('increment').join(' ')]]);
+    await commit(proposals);
+    expect(scripts.map((script) => script())).toEqual([':1\r\n', ':1\r\n', ':2\r\n', ':3\r\n', ':1\r\n']);
+  });
+
   test('wait for one before them that has a key in common, and go together then', async () => {
     const first = execute(scripted(INCR, K));
     const under = await turn();

@@ -365,8 +365,8 @@ export const MUTATIONS = [
     world: 'scripts',
     breaks: 'I39: the clock of a read-only script stops before the next expiry',
     file: 'src/actors/raft-mode/unlogged-scripts.ts',
-    find: 'Math.min(this.deps.readTimeMs(), store.upkeepDueMs - 1)',
-    put: 'this.deps.readTimeMs()',
+    find: 'store.isUpkeepDueAt(nowMs)',
+    put: 'false',
   },
   {
     name: 'unlogged-script-expires-keys',
