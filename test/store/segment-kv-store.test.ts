@@ -2,6 +2,7 @@
  * Tests the guarantees of the Raft mode store beyond those of the Map store (segment-kv-store.property.test.ts):
  * bounded work and memory.
  */
+import { type MemoryRules, NO_CAP } from '../../src/store/reclaim/memory-cap.js';
 import { describe, expect, test } from 'vitest';
 import { bytesEqual, concatBytes, EMPTY_BYTES } from '../../src/base/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
@@ -47,6 +48,29 @@ describe('expiry', () => {
     }
     expect(store.stats().keys).toBe(0);
     expect(calls).toBeLessThan(20);
+  });
+});
+
+describe('cleaning of a small store', () => {
+  function liveShareAfterOverwrites(rules: MemoryRules): number {
+    const store = new SegmentKvStore();
+    store.setMemoryRules(rules);
+    for (let i = 0; i < 60_000; i++) set(store, `key ${i % 20_000}`, patterned(200, i));
+    const { liveBytes, writtenBytes } = store.segmentStore.partition.table;
+    return liveBytes / writtenBytes;
+  }
+  const VERSION_8 = { ...NO_CAP, knowsCollections: true, hasSmallRecords: true } as const;
+  const VERSION_9 = { ...VERSION_8, hasLargeElements: true } as const;
+
+  test('tolerates as many dead bytes as live ones', () => {
+    expect(liveShareAfterOverwrites(VERSION_9)).toBeCloseTo(0.5, 1);
+  });
+
+  test.each([
+    ['before cluster version 9', VERSION_8],
+    ['above half of the memory limit', { ...VERSION_9, maxBytes: 8 * 2 ** 20 }],
+  ])('keeps it dense %s', (_, rules) => {
+    expect(liveShareAfterOverwrites(rules)).toBeGreaterThan(0.87);
   });
 });
 

@@ -43,6 +43,11 @@ const SMALL_STORE_SEGMENTS = 4;
 const SMALL_STORE_DENSE = 0.75;
 /** The dead bytes that any store may have, in the same unit. With less, each write would move a record. */
 const LEAST_DEAD_SEGMENTS = 3 / 16;
+/**
+ * The dead bytes that a store of raft mode may have, in the same unit, while it uses at most half of its memory limit.
+ * A small, busy store such as a job queue then moves hardly anything. Like `DENSE`, it is part of the log format.
+ */
+const RAFT_DEAD_SEGMENTS = 64;
 /** Free numbers below the highest segment leave stripes partly empty. Compaction begins when they exceed this share of the segments. */
 const GAP_SHARE = 1 / 64;
 /**
@@ -239,7 +244,7 @@ export class Cleaner {
 
   /** Whether cleaning is needed while writes are arriving. */
   private get isWantedNow(): boolean {
-    if (!this.finishesAtRest) return this.isWanted;
+    if (!this.finishesAtRest) return !this.isWithinAllowance && this.isWanted;
     const { liveBytes, writtenBytes, layout } = this.store.table;
     const mostDeadBytes = Math.max(
       LEAST_DEAD_SEGMENTS * layout.largestBytes,
@@ -251,6 +256,17 @@ export class Cleaner {
     // The cap is checked last, because it has to ask all groups of the node.
     if (writtenBytes - liveBytes > mostDeadBytes || this.cap.isTight) return true;
     return this.isSparserThan(DENSE) && !this.cap.isAmple;
+  }
+
+  /** Whether a store of raft mode may keep its dead bytes. The rule applies from cluster version 9 on. */
+  private get isWithinAllowance(): boolean {
+    const {
+      cap,
+      store: { table },
+    } = this;
+    const mostBytes = RAFT_DEAD_SEGMENTS * table.layout.largestBytes;
+    if (!cap.hasLargeElements || (cap.isLimited && (cap.isTight || 2 * cap.chargedBytes > cap.maxBytes))) return false;
+    return table.writtenBytes - table.liveBytes <= mostBytes && !this.isSparserThan(SPARSEST);
   }
 
   private get isWanted(): boolean {

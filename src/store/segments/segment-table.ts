@@ -50,6 +50,8 @@ export class SegmentTable {
   /** The segments by number. Entry 0 stays empty. */
   private readonly segments: (Segment | undefined)[] = [undefined];
   private liveTotal = 0;
+  /** No number from 1 up to this one, exclusive, is free. */
+  private usedBelow = 1;
   private chargedTotal = 0;
   private writtenTotal = 0;
   private openCount = 0;
@@ -157,7 +159,8 @@ export class SegmentTable {
 
   /** Returns the lowest free number for a segment of at least `sizeBytes`, or 0 if all are in use. */
   lowestFree(sizeBytes: number): number {
-    for (let number = this.layout.firstOfSize(sizeBytes); number <= MAX_SEGMENTS; number++) {
+    while (this.segments[this.usedBelow] !== undefined) this.usedBelow++;
+    for (let number = Math.max(this.usedBelow, this.layout.firstOfSize(sizeBytes)); number <= MAX_SEGMENTS; number++) {
       if (this.segments[number] === undefined) return number;
     }
     return 0;
@@ -341,6 +344,7 @@ export class SegmentTable {
   clear(): void {
     for (const segment of this.all()) segment.dropBytes();
     this.segments.length = 1;
+    this.usedBelow = 1;
     this.openSegments.clear();
     this.bitTotal = this.segmentCount = 0;
     this.liveTotal = this.chargedTotal = this.writtenTotal = this.openCount = this.droppedTotal = 0;
@@ -434,6 +438,7 @@ export class SegmentTable {
     this.openSegments.delete(segment);
     segment.dropBytes();
     this.segments[segment.number] = undefined;
+    this.usedBelow = Math.min(this.usedBelow, segment.number);
   }
 
   /** Makes a change that alters a segment's charged size, and updates the totals. */
