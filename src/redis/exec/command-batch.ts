@@ -170,22 +170,12 @@ class CallBatch implements Batch {
   }
 
   private async askPrograms(ask: Ask): Promise<readonly Reply[] | undefined> {
-    const { keys, script } = this.asLoneBatch() ?? this.encode();
+    const { keys, script } = this.asProgram();
     const results = decodeBatchResults(await askProgram(ask, keys, script));
     return results && this.all.map(({ call }, i) => call.replyOf(results[i] ?? EMPTY_BYTES));
   }
 
-  private asLoneBatch(): KeyedProgram | undefined {
-    const commands: LoneCommand[] = [];
-    for (const { call } of this.all) {
-      const lone = bytesEqual(call.keys[0] ?? EMPTY_BYTES, this.key) ? call.asLone?.() : undefined;
-      if (lone === undefined) return undefined;
-      commands.push(lone);
-    }
-    return { keys: [this.key], script: new LoneBatch(commands) };
-  }
-
-  private encode(): KeyedProgram {
+  private asProgram(): KeyedProgram {
     const { all } = this;
     const keys: Uint8Array[] = [];
     const known = new Map<string, number>();
@@ -196,6 +186,11 @@ class CallBatch implements Batch {
       known.set(name, place);
       return place;
     };
+    const commands = all.map(({ call }) => call.asLone?.());
+    if (commands.every((command) => command !== undefined)) {
+      const places = all.map(({ call }) => placeOf(call.keys[0]!));
+      return { keys, script: new LoneBatch(commands, places) };
+    }
     const programs = all.map(({ call }) => {
       const { program, readsOnly } = call.script();
       return { program, readsOnly, digest: call.digest ?? '', places: call.keys.map(placeOf) };

@@ -16,7 +16,14 @@ import type { FieldReader, KeyEvent, Script } from '../../store/requests.js';
 import { KeyNeeded, type LoneResult } from '../../store/scripts.js';
 import { ROOT_NAME } from '../../types/tree-root.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
-import { decodeProgram, encodeCommands, encodeReplies, isCommandList, type WatchedKey } from '../scripts/program.js';
+import {
+  type CommandList,
+  decodeProgram,
+  encodeCommands,
+  encodeReplies,
+  isCommandList,
+  type WatchedKey,
+} from '../scripts/program.js';
 import { encodeBatch, encodeBatchResults } from '../scripts/program-batch.js';
 import type { BranchCache } from './branch-cache.js';
 import { type Command, hasArity } from './command.js';
@@ -50,24 +57,35 @@ export class LoneCommand implements Script {
     this.bytes = bytes;
   }
 
-  get program(): Uint8Array {
+  get list(): CommandList<Buffer> {
     const { command, args, protocol } = this;
-    return (this.encoded ??= encodeCommands({
-      watched: NOT_WATCHED,
-      commands: [[fromLatin1(command.name), ...args]],
-      protocol,
-    }));
+    return { watched: NOT_WATCHED, commands: [[nameOf(command), ...args]], protocol };
+  }
+
+  get program(): Uint8Array {
+    return (this.encoded ??= encodeCommands(this.list));
   }
 }
 
-/** Works like `LoneCommand`, for a batch of commands that all have the same single key. */
+const COMMAND_NAMES = new Map<string, Buffer>();
+
+function nameOf({ name }: Command): Buffer {
+  let bytes = COMMAND_NAMES.get(name);
+  if (bytes === undefined) COMMAND_NAMES.set(name, (bytes = Buffer.alloc(name.length, name)));
+  return bytes;
+}
+
+/** Works like `LoneCommand`, for a batch of commands with one key each. */
 export class LoneBatch implements Script {
   readonly commands: readonly LoneCommand[];
+  /** The index of each command's key among those of the request. */
+  readonly places: readonly number[];
   readonly readsOnly: boolean;
   readonly bytes: number;
   private encoded: Uint8Array | undefined;
 
-  constructor(commands: readonly LoneCommand[]) {
+  constructor(commands: readonly LoneCommand[], places: readonly number[]) {
+    this.places = places;
     this.commands = commands;
     this.readsOnly = commands.every(({ readsOnly }) => readsOnly);
     this.bytes = commands.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -75,7 +93,7 @@ export class LoneBatch implements Script {
 
   get program(): Uint8Array {
     return (this.encoded ??= encodeBatch(
-      this.commands.map(({ program, readsOnly }) => ({ program, readsOnly, digest: '', places: [0] })),
+      this.commands.map(({ program, readsOnly }, i) => ({ program, readsOnly, digest: '', places: [this.places[i]!] })),
     ));
   }
 }
@@ -122,6 +140,7 @@ export function executeLone(
   const isLocal = script instanceof LoneCommand || script instanceof LoneBatch;
   const call = isLocal ? script : loneCommandIn(setting.table, script);
   if (call === undefined || call.bytes > MOST_BYTES) return undefined;
+  if (call instanceof LoneBatch && call.places.some((place) => place > 0)) return undefined;
   const context = new LoneContext(key, read, setting);
   let reply: Uint8Array;
   try {

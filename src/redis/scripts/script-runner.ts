@@ -40,7 +40,7 @@ import { type Command, CommandError, usesScatterGather, isTimeSliced } from '../
 import { type ListRun, runCommands, runCommandsTimeSliced } from '../exec/command-list.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
 import { Executor } from '../exec/executor.js';
-import { executeLone } from '../exec/lone-command.js';
+import { executeLone, LoneBatch } from '../exec/lone-command.js';
 import { registerFunctions } from '../functions/registration.js';
 import { isLarge, type Reply } from '../resp/replies.js';
 import { type Compiled, CompiledScripts, digestOf } from './compiled-scripts.js';
@@ -191,12 +191,20 @@ export class ScriptRunner implements ScriptEngine {
     return featuresOf(this.clusterVersion());
   }
 
-  private answerTo({ program: bytes, readsOnly }: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+  private answerTo(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+    const { readsOnly } = script;
     try {
-      const program = this.beginRequest(bytes);
+      const program = this.beginRequest(script instanceof LoneBatch ? EMPTY_BYTES : script.program);
       this.left = { steps: this.bounds.steps, bytes: LIMITS.maxScriptMemoryBytes };
+      if (script instanceof LoneBatch) {
+        return this.runAll(script.commands, (command, i) => {
+          this.overlay.nextScript();
+          return this.repliesTo(command.list, command.readsOnly, [keys[script.places[i]!]!]);
+        });
+      }
       const batch = decodeBatch(program);
-      return batch === undefined ? this.runOne({ program, readsOnly }, keys) : this.runAll(batch, readsOnly, keys);
+      if (batch === undefined) return this.runOne({ program, readsOnly }, keys);
+      return this.runAll(batch, (each) => this.runBatched(each, readsOnly, keys));
     } catch (error) {
       return this.stoppedBy(error);
     }
@@ -326,17 +334,22 @@ export class ScriptRunner implements ScriptEngine {
     return { encodedReply: withMessages(Buffer.from(reply, 'latin1'), published), isStopped: false };
   }
 
+  private runBatched(each: BatchedProgram, allRead: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
+    const { program, readsOnly, digest, places } = each;
+    const source = this.compiled.sourceOf(digest);
+    if (source === undefined && digest !== '') return stopped('the script is not cached on this node');
+    const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
+    return this.runOne({ program, readsOnly: readsOnly || allRead }, own, source);
+  }
+
   /** Runs a batch of scripts, which share the budget of a single script. */
-  private runAll(batch: readonly BatchedProgram[], allRead: boolean, keys: readonly KeyRequest[]): ScriptAnswer {
+  private runAll<Each>(batch: readonly Each[], run: (each: Each, index: number) => ScriptAnswer): ScriptAnswer {
     const all: Uint8Array[] = [];
     let bytes = 0;
-    for (const { program, readsOnly, digest, places } of batch) {
-      const source = this.compiled.sourceOf(digest);
-      if (source === undefined && digest !== '') return stopped('the script is not cached on this node');
-      const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
-      const answer = this.unlessWanting(this.runOne({ program, readsOnly: readsOnly || allRead }, own, source));
+    for (const each of batch) {
+      const answer = this.unlessWanting(run(each, all.length));
       bytes += answer.encodedReply.length;
-      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the batch of scripts is too large');
+      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts must be sent one by one');
       all.push(answer.encodedReply);
     }
     return { encodedReply: encodeBatchResults(all), isStopped: false };
