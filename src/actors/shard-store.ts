@@ -206,6 +206,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     this.ticks.wake();
     this.guarded(() => {
       for (const event of events) this.onEvent(event);
+      this.groups?.followRules();
     });
   }
 

@@ -85,6 +85,8 @@ export const FEATURE_VERSIONS = {
   capture: 9,
   /** Every node counts the keys that have a TTL. */
   expiringCounts: 9,
+  /** Every node follows the settings in the registry, and has the policy `volatile-lru`. */
+  liveSettings: 9,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -50,6 +50,7 @@ import {
   type RestartNodeRequest,
   type AwaitRegistryRequest,
   type ChangeRegistryRequest,
+  type ChangeSettingsRequest,
   type SetPersistRequest,
   type StopClusterRequest,
   type ScrubRequest,
@@ -200,6 +201,12 @@ export class ClientServer {
       })),
       setPersist: cluster('set-persist', 'admin', async ({ persist }: SetPersistRequest) => {
         await admin.setPersist(persist);
+        return {};
+      }),
+      changeSettings: cluster('change-settings', 'admin', async ({ changes }: ChangeSettingsRequest) => {
+        // A new cluster is about to get the version that has them.
+        await this.service.untilFeature('liveSettings');
+        await admin.changeSettings(changes);
         return {};
       }),
       changeRegistry: cluster('change-registry', 'admin', async ({ entries, ...rest }: ChangeRegistryRequest) => {

@@ -16,6 +16,7 @@ import { ClusterDefinition } from './generated/dcache/v1/cluster.js';
 import { serviceDefinition } from './service-definition.js';
 import { callUnary } from './unary.js';
 import { readUserReport, writeUserSetting } from './user-messages.js';
+import type { SettingChanges } from '../service/live-settings.js';
 
 const METHODS = serviceDefinition(ClusterDefinition);
 /**
@@ -94,6 +95,15 @@ export async function stopCluster(
 
 export async function setPersist(address: string, persist: string, timeoutMs: number, dialer?: Dialer): Promise<void> {
   await change(address, METHODS.setPersist, { persist }, timeoutMs, dialer);
+}
+
+export async function changeSettings(
+  address: string,
+  changes: SettingChanges,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<void> {
+  await change(address, METHODS.changeSettings, { changes }, timeoutMs, dialer);
 }
 
 export async function changeRegistry(

@@ -8,7 +8,7 @@ import type { ScrubRun } from '../actors/data/data-plane.js';
 import { noLeaderError } from '../actors/data/request-router.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import { LIMITS } from '../base/limits.js';
-import type { RegistryChange } from '../cluster/membership/registry.js';
+import type { RegistryChange, RegistryEntry } from '../cluster/membership/registry.js';
 import {
   acceptLosses,
   acknowledgeLosses,
@@ -40,6 +40,7 @@ import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { NodeRegistry } from '../service/node-registry.js';
 import { mapOf } from '../service/topology.js';
 import { Reports, type ReportDeps } from './reports.js';
+import type { SettingChanges } from '../service/live-settings.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
 /** The timeout for another node to accept a restart or stop request. */
@@ -151,6 +152,16 @@ export class NodeAdmin implements ClusterAdmin {
       (control) => control.setPersist(persist),
       (address) => setPersist(address, persist, CHANGE_TIMEOUT_MS, this.deps.dialer),
     );
+  }
+
+  changeSettings(changes: SettingChanges): Promise<void> {
+    return this.deps.settings.change(changes);
+  }
+
+  /** Commits settings that have been validated. */
+  async proposeSettings(entries: readonly RegistryEntry[]): Promise<void> {
+    this.requireFeature('liveSettings', 'live settings');
+    await this.registry.update(() => entries);
   }
 
   previewLosses(): Promise<readonly GroupLossReport[]> {

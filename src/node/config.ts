@@ -23,7 +23,8 @@ import {
   defaultNode,
 } from '../cluster/default-layout.js';
 import type { Founder } from '../cluster/membership/node-identity.js';
-import { isEvictionPolicy, type MemoryRules, POLICIES } from '../store/reclaim/memory-cap.js';
+import { nearestPolicyHint, POLICIES, policyNamed } from '../store/reclaim/eviction-policy.js';
+import type { MemoryRules } from '../store/reclaim/memory-cap.js';
 import { resolveDataDir } from './data-dir.js';
 import { type EccConfig, minMemoryBytes, refuseEccOptions, resolveCode, resolveEcc } from './ecc-config.js';
 import type { NodeOptions } from './node-options.js';
@@ -68,9 +69,9 @@ export interface NodeConfig extends RedisPortsConfig {
 
 const MAX_BASE_PORT = 64_900;
 /** Below this limit, the fixed overhead of a store leaves almost no memory for values. */
-const MIN_MAX_MEMORY_BYTES = 1024 ** 2;
+export const MIN_MAX_MEMORY_BYTES = 1024 ** 2;
 /** The most memory that one store can address. */
-const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
+export const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
 
 /**
  * Validates the options and applies defaults. Throws CONFIG_INVALID.
@@ -239,8 +240,9 @@ function resolveTimings(options: NodeOptions): ControlTimings {
 }
 
 function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup | undefined): MemoryRules {
-  const policy = options.eviction ?? 'noeviction';
-  if (!isEvictionPolicy(policy)) throw invalid('eviction', policy, POLICIES.join(', '));
+  const { eviction = 'noeviction' } = options;
+  const policy = policyNamed(eviction);
+  if (policy === undefined) throw invalid('eviction', eviction, POLICIES.join(', ') + nearestPolicyHint(eviction));
   const text = String(options.maxMemory ?? SETTINGS.maxMemory.default);
   if (text === 'auto' && cgroup !== undefined) {
     const derived = derivedLimitBytes(cgroup);
@@ -256,7 +258,7 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
     throw invalid('maxMemory', text, 'bytes from 1mb to 16gb, like 512mb, 2gb or 1073741824, or off, or auto');
   }
   if (maxBytes === Infinity && policy !== 'noeviction') {
-    throw invalid('eviction', policy, 'noeviction unless --max-memory sets a limit: nothing would ever be evicted');
+    throw invalid('eviction', eviction, 'noeviction unless --max-memory sets a limit: nothing would ever be evicted');
   }
   return { maxBytes, policy };
 }

@@ -30,6 +30,7 @@ import { Persistence } from './persistence.js';
 import { DerivedMemoryRules } from './memory-limit.js';
 import { presentBytes } from '../base/amounts.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
+import { LimitMarker } from './limit-marker.js';
 
 /** The limit on codec threads, which leaves cores for the main thread and the control thread. */
 const MAX_CODEC_THREADS = 4;
@@ -51,6 +52,7 @@ export class EccPlane implements NodePlane {
   private readonly linkSelf: LinkSelf;
   private readonly forwarder: LinkForwarder;
   private forwardingServer: ForwardingServer | undefined;
+  private readonly marker: LimitMarker;
   private links: DataLinks | undefined;
   private codecPool: CodecPool | undefined;
 
@@ -66,12 +68,21 @@ export class EccPlane implements NodePlane {
     const { dialer } = security;
     this.forwarder = new LinkForwarder({ self: this.linkSelf, logger: logger.child('forwarder'), metrics, dialer });
     const persist = (): Persist => this.store.currentView?.persist ?? settings.persist;
+    const marker = new LimitMarker(config.dataFolder, logger);
+    this.marker = marker;
+    deps.settings.subscribe(() => {
+      if (deps.settings.overrides.maxmemory !== undefined) marker.set();
+    });
     this.persistence = new Persistence({
       self: this.self,
       dataFolder: config.dataFolder,
       pool: deps.memory.pool,
       // A derived limit rises to what is read, and says nothing about how much disk space the node will need.
-      maxBytes: config.memoryRules instanceof DerivedMemoryRules ? Infinity : config.memoryRules.maxBytes,
+      get maxBytes() {
+        return marker.isSet || config.memoryRules instanceof DerivedMemoryRules
+          ? Infinity
+          : config.memoryRules.maxBytes;
+      },
       logger: logger.child('values'),
       persist,
       checkpoints: () => this.store.checkpoints,
@@ -100,13 +111,13 @@ export class EccPlane implements NodePlane {
       forwarder: this.forwarder,
       readGrant: leaseReader(lease),
       processorMs,
-      compression: compressionOf(config.compression),
+      compression: compressionOf(deps.settings.compression),
       scripts,
       driftPercent: settings.timings.driftPercent,
       watch: deps.watch,
       files: new SnapshotFolder(snapshotFolder(config.dataFolder)),
       recoveryRate: settings.recoveryRate,
-      memoryRules: config.memoryRules,
+      memoryRules: deps.settings.memoryRules,
       tryRaiseCap: (neededBytes, isRefilling) => this.tryRaiseCap(neededBytes, isRefilling),
       code: { k, m },
       scrubIntervalMs: settings.scrubIntervalMs,
@@ -171,12 +182,13 @@ export class EccPlane implements NodePlane {
 
   async close(): Promise<void> {
     await this.forwardingServer?.close(FORWARDING_GRACE_MS);
-    await Promise.all([this.links?.close(), this.codecPool?.close(), this.persistence.stop()]);
+    await Promise.all([this.links?.close(), this.codecPool?.close(), this.persistence.stop(), this.marker.saved]);
     await this.persistence.folder.close();
   }
 
   private tryRaiseCap(neededBytes: number, isRefilling: boolean): boolean {
     const { config, logger } = this.deps;
+    if (this.deps.settings.overrides.maxmemory !== undefined) return false;
     const rules = config.memoryRules;
     if (!(rules instanceof DerivedMemoryRules) || !rules.raise(neededBytes, isRefilling)) return false;
     logger.warn(

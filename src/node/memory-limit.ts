@@ -5,7 +5,8 @@
  * The operator has not chosen this limit, so it never costs data: in ecc mode it rises if the node's existing share of
  * the cluster does not fit. In raft mode a store above its limit keeps what it has anyway.
  */
-import type { EvictionPolicy, MemoryRules } from '../store/reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../store/reclaim/eviction-policy.js';
+import type { MemoryRules } from '../store/reclaim/memory-cap.js';
 
 const MIB = 1024 ** 2;
 /** The memory that a process usually needs in addition to its data. */

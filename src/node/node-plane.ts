@@ -14,6 +14,7 @@ import type { KeyWatch } from '../store/watch/key-watch.js';
 import type { NodeConfig } from './config.js';
 import type { Persistence } from './persistence.js';
 import type { ProcessMemory } from './process-memory.js';
+import type { NodeSettings } from './node-settings.js';
 
 export interface NodePlane {
   /** The store, which receives requests and events directly. */
@@ -39,6 +40,7 @@ export interface NodePlane {
 
 export interface NodePlaneDeps {
   readonly config: NodeConfig;
+  readonly settings: NodeSettings;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly speaker: NodeIdentity;

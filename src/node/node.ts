@@ -68,6 +68,7 @@ import { ScriptSearch } from './script-search.js';
 import { newNodeIdentity } from './own-identity.js';
 import type { Calling } from './start-line.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
+import { NodeSettings } from './node-settings.js';
 
 /** How long a stopping node keeps serving the requests that it has accepted. */
 const DRAIN_MS = 5_000;
@@ -131,6 +132,7 @@ export class Node {
   private readonly service: RpcServer;
   private readonly activity: ActivityWatch;
   private readonly overviews: Overviews;
+  private readonly settings: NodeSettings;
   private readonly admin: NodeAdmin;
   private readonly starts: KnownStarts;
   private readonly pubSub: PubSub;
@@ -168,7 +170,10 @@ export class Node {
     const watch = new KeyWatch();
     this.scripts = new NodeScripts(logger.child('scripts'), watch);
     this.scripts.engine.clusterVersion = () => this.view?.clusterVersion ?? 0;
+    const settings = new NodeSettings(config, (entries) => this.admin.proposeSettings(entries));
+    this.settings = settings;
     const deps: NodePlaneDeps = {
+      settings,
       config,
       logger,
       metrics: this.metrics,
@@ -216,7 +221,13 @@ export class Node {
     this.commitGauge = new CommitGauge(this.metrics, store, control, logger);
     const redisAddress = (): string => this.redisAddress;
     this.starts = new KnownStarts(config.dataFolder, logger.child('known-starts'));
+    settings.subscribe(() => {
+      service.activity.slowRequests.thresholdMs = settings.slowMs;
+      logger.info(settings.overrides, "the cluster's settings changed; they override this node's flags");
+    });
     this.admin = new NodeAdmin({
+      settings,
+      lockedPorts: () => this.redisPorts.locked,
       config,
       plane: store,
       activity: this.activity,
@@ -261,6 +272,7 @@ export class Node {
       requestFailover: (request) => this.control?.tell('requestFailover', request),
     });
     this.redisPorts = new RedisPorts({
+      settings,
       config,
       plane: this.plane,
       service,
@@ -417,6 +429,7 @@ export class Node {
   }
 
   private onControlEvents(events: readonly ControlEvent[]): void {
+    for (const event of events) if (event.type === 'view') this.settings.onRegistry(event.view.registry?.entries);
     this.store.onEvents(events);
     this.maybePublishTopology();
     for (const event of events) {

@@ -34,6 +34,7 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   constructor({
     config,
+    settings,
     logger,
     metrics,
     speaker,
@@ -52,7 +53,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       dialer: security.dialer,
     });
     const compression: Compression = new Compression({
-      options: compressionOf(config.compression),
+      options: compressionOf(settings.compression),
       scheduler: eventLoopScheduler,
       logger: logger.child('compression'),
       metrics,
@@ -70,7 +71,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       forwarder: this.forwarder,
       scheduler: eventLoopScheduler,
       wallMs: () => Date.now(),
-      memoryRules: config.memoryRules,
+      memoryRules: settings.memoryRules,
       logger: logger.child('router'),
       compression,
       scripts,

@@ -16,9 +16,11 @@ import { DerivedMemoryRules } from './memory-limit.js';
 import { LIMITS } from '../base/limits.js';
 import type { NodePlane } from './node-plane.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
+import type { NodeSettings } from './node-settings.js';
 
 export interface RedisNodeDeps {
   readonly config: NodeConfig;
+  readonly settings: NodeSettings;
   readonly plane: NodePlane;
   readonly service: RpcServer;
   readonly scripts: NodeScripts;
@@ -73,11 +75,10 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
       // A majority has what raft mode has answered.
       return plane.map?.m ?? Math.floor(((plane.currentView?.members.length ?? 1) - 1) / 2);
     },
-    evictionPolicy: config.memoryRules.policy,
-    get maxMemoryBytes() {
-      return config.memoryRules.maxBytes;
+    settings: deps.settings,
+    get isMaxMemoryDerived() {
+      return config.memoryRules instanceof DerivedMemoryRules && deps.settings.overrides.maxmemory === undefined;
     },
-    isMaxMemoryDerived: config.memoryRules instanceof DerivedMemoryRules,
     maxClients: Math.min(config.connections.clients, LIMITS.maxRedisConnections),
     get usedMemoryBytes() {
       return plane.storeStats.bytes;

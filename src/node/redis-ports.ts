@@ -9,7 +9,7 @@ import type { Sentinel } from '../redis/sentinel/sentinel.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
 import type { PortGuard } from '../security/port-guard.js';
 import type { RedisPortConfig } from './redis-port-config.js';
-import { describeNode, type PortRole, type RedisNodeDeps } from './redis-node.js';
+import { describeNode, type PortRole, type RedisNodeDeps, servesUsersOnly } from './redis-node.js';
 import { SlotOwnersOfNode } from './redis-slot-owners.js';
 
 export interface RedisPortsDeps extends RedisNodeDeps {
@@ -36,6 +36,16 @@ export class RedisPorts {
 
   get connected(): readonly Connected[] {
     return [...this.ports.values()].flatMap(({ server }) => server.connected);
+  }
+
+  /** The addresses, by kind, of the data ports that admit only users while there are none. */
+  get locked(): Readonly<Record<string, string>> {
+    const { config, service } = this.deps;
+    if (!service.access.isKnown || !service.access.isOpen) return {};
+    const ports = [...this.ports].filter(
+      ([kind, port]) => kind !== 'sentinel' && servesUsersOnly(config, port.config.listen),
+    );
+    return Object.fromEntries(ports.map(([kind, port]) => [kind, port.config.address]));
   }
 
   /** Returns the address under which clients reach a port, or an empty string if the port is not open. */

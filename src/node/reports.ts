@@ -23,6 +23,7 @@ import { READS_VALUES } from '../reports/status/sentences.js';
 import { mapOf } from '../service/topology.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
 import { VERSION } from './version.js';
+import type { NodeSettings } from './node-settings.js';
 
 /** A member, or a future member, which has raft id 0. */
 type ListedNode = Omit<Member, 'raftId' | 'dataAddress' | 'admittedIncarnation'> & { readonly raftId: number };
@@ -58,6 +59,7 @@ class AnswerTimes {
 
 export interface ReportDeps {
   readonly config: NodeConfig;
+  readonly settings: NodeSettings;
   readonly plane: DataPlane;
   readonly activity: ActivityWatch;
   readonly speaker: NodeIdentity;
@@ -68,6 +70,7 @@ export interface ReportDeps {
   /** Returns the address for Redis clients, or an empty string if the port is closed. */
   readonly redisAddress: () => string;
   readonly sentinel: () => NodeReport['sentinel'];
+  readonly lockedPorts: () => Readonly<Record<string, string>>;
   readonly scripts: Pick<ScriptTexts, 'find'>;
   /** The command that restarts this node. `starts` has those of the others. */
   readonly startCommand: string;
@@ -91,7 +94,7 @@ export class Reports {
   }
 
   async ofThisNode(): Promise<NodeReport> {
-    const { config, plane, speaker, persistence } = this.deps;
+    const { config, plane, speaker, persistence, settings } = this.deps;
     const view = plane.currentView;
     const control = this.deps.control();
     const [raft, sending] = await Promise.all([control?.status(), control?.snapshotsInFlight()]);
@@ -107,6 +110,7 @@ export class Reports {
       httpAddress: speaker.httpAddress,
       redisAddress: this.deps.redisAddress(),
       sentinel: this.deps.sentinel(),
+      settings: { values: settings.values, overrides: settings.overrides, lockedPorts: this.deps.lockedPorts() },
       role: view?.role ?? 'starting',
       term: view?.term ?? 0,
       commit: raft?.hardState.commit ?? 0,
@@ -129,7 +133,7 @@ export class Reports {
       clusterSize: view?.size ?? config.founders.length,
       needed: view?.needed ?? 0,
       reachable: view?.up ?? 1,
-      ...(plane.ecc?.memory ?? memoryUnder(config.memoryRules, bytes)),
+      ...(plane.ecc?.memory ?? memoryUnder(settings.memoryRules, bytes)),
       ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
       supervised: this.deps.restart !== undefined,
       startCommand: this.deps.startCommand,

@@ -298,13 +298,13 @@ export const SETTINGS = {
     helpValue: 'BYTES|512mb|2gb|auto|off',
     default: 'auto',
   },
-  /** The eviction policy at the memory limit: noeviction, lru or ttl. */
+  /** The eviction policy at the memory limit: noeviction, lru, ttl or volatile-lru. */
   eviction: {
     kind: 'text',
     description:
-      'policy when --max-memory is reached: reject writes, or evict the least recently used keys (lru) or ' +
-      'those that expire first (ttl)',
-    helpValue: 'noeviction|lru|ttl',
+      'policy when --max-memory is reached: reject writes, or evict the least recently used keys (lru, allkeys-lru), ' +
+      'those that expire first (ttl, volatile-ttl), or the least recently used with a TTL (volatile-lru)',
+    helpValue: 'noeviction|lru|ttl|volatile-lru',
     anyCase: true,
   },
   /** See docs/operations/sizing.md. */

@@ -235,7 +235,7 @@ export function largest({ largest: all }: Pick<Overview, 'largest'>): readonly C
 }
 
 export function slow({ slow: all }: Pick<Overview, 'slow'>): readonly Child[] {
-  if (all.length === 0) return [element('p', {}, 'No request took 10 ms or longer.')];
+  if (all.length === 0) return [element('p', {}, 'No request has reached the threshold of the slow log.')];
   const rows = all.map(({ atMs, ms: time, type, key, client, nodeId, code }) => [
     clock(atMs),
     ms(time),

@@ -398,7 +398,7 @@ export class GroupRoles {
 
   private newLog(index: number, epoch: number): PartitionLog {
     const { memory, layout = STANDARD_LAYOUT } = this.deps;
-    const costOf = memory.isLimited ? (bytes: Uint8Array): number => costOfEntry(bytes, layout) : undefined;
+    const costOf = (bytes: Uint8Array): number => (memory.isLimited ? costOfEntry(bytes, layout) : 0);
     return new PartitionLog(index, epoch, costOf, memory.entryBuffers);
   }
 

@@ -12,6 +12,9 @@
  * so that their consequences always fit. The reserve is for operations that free memory (memory-reserve.ts) and is
  * never granted. The pool's idle memory does not count as held: it was used within the limit before, and is reused
  * first (store/segments/slab-pool.ts).
+ *
+ * A limit that is lowered below the usage is a target (I48 d). The node then descends: it reclaims memory continuously,
+ * and the limit of the invariant follows the usage down.
  */
 import { type BufferPool, withoutRecycling } from '../base/buffer-pool.js';
 import { LIMITS } from '../base/limits.js';
@@ -35,7 +38,7 @@ import {
 /** A part of the data side that holds memory outside the pool and has promised more. */
 export interface MemoryUser {
   /** The memory that it holds outside the pool, and the memory that it has promised. */
-  readonly sums: Pick<KeptSums, 'kept' | 'now' | 'isTrue'>;
+  readonly sums: Pick<KeptSums, 'kept' | 'now' | 'isTrue' | 'forget'>;
   /** The bytes of pool blocks that only remote primaries can free. */
   readonly parityBytes: number;
 }
@@ -53,6 +56,8 @@ const LEARNER_LOG_SHARE = 1 / 16;
 const CALLED_SHARE = 1 / 2;
 /** A node asks other nodes for help if it keeps unused values for less than this fraction of the time that they do. */
 const WARMER_SHARE = 4 / 5;
+/** The memory that a descending node frees at a time, in units. */
+const DESCENT_UNITS = 4;
 
 interface Share {
   readonly reserveBytes: number;
@@ -64,7 +69,7 @@ interface Share {
   readonly wantedCapBytes: number;
 }
 
-function shareOf({ maxBytes }: MemoryRules, shape: NodeShape): Share {
+function shareOf(maxBytes: number, shape: NodeShape): Share {
   const isLimited = maxBytes !== Infinity;
   return {
     reserveBytes: isLimited ? reserveBytes(maxBytes, shape) : 0,
@@ -80,8 +85,17 @@ export class NodeMemory {
   readonly pool: SlabPool;
   /** The buffer pool for log entries. */
   readonly entryBuffers: BufferPool;
+  /** The rules may change in place. A new limit takes effect with `followLimit`. */
   readonly rules: MemoryRules;
-  readonly isLimited: boolean;
+  /** Read-only for other classes, like the next two. */
+  isLimited: boolean;
+  /** The limit in force, which exceeds the target during a descent. */
+  limitBytes: number;
+  /** How often the limit has been lowered. Each time voids all grants. */
+  lowerings = 0;
+  private targetBytes: number;
+  /** Whether loaded data may exceed a limit that was set at run time, and has not been compared with it yet. */
+  private mayStartAbove: boolean;
   readonly deadBytes = new DeadByteBudget();
   private shape: NodeShape;
   /** Derived from the memory limit and the node's shard positions. */
@@ -104,7 +118,9 @@ export class NodeMemory {
     this.rules = rules;
     this.isLimited = rules.maxBytes !== Infinity;
     this.shape = shape;
-    this.share = shareOf(rules, shape);
+    this.limitBytes = this.targetBytes = rules.maxBytes;
+    this.mayStartAbove = rules.ceilingBytes !== undefined;
+    this.share = shareOf(rules.maxBytes, shape);
   }
 
   /** Sets the shard positions that the node holds. */
@@ -112,7 +128,7 @@ export class NodeMemory {
     const { data, parity } = this.shape.places ?? {};
     if (places.data === data && places.parity === parity) return;
     this.shape = { ...this.shape, places };
-    this.share = shareOf(this.rules, this.shape);
+    this.setLimit(this.limitBytes);
   }
 
   /**
@@ -130,7 +146,55 @@ export class NodeMemory {
 
   /** Called after `rules.maxBytes` has been raised. */
   onCapRaised(): void {
-    this.share = shareOf(this.rules, this.shape);
+    this.targetBytes = this.rules.maxBytes;
+    this.setLimit(this.targetBytes);
+  }
+
+  /** Adopts a changed `rules.maxBytes`. Returns whether it is lower, so that primaries must ask for new grants. */
+  followLimit(): boolean {
+    const { maxBytes } = this.rules;
+    if (maxBytes === this.targetBytes && !this.mayStartAbove) return false;
+    const isLowered = maxBytes < this.targetBytes;
+    if (isLowered) this.lowerings++;
+    this.mayStartAbove = false;
+    this.targetBytes = maxBytes;
+    this.isLimited = maxBytes !== Infinity;
+    for (const { sums } of this.users) sums.forget();
+    this.limitTo(this.usedBytes);
+    this.onEase();
+    return isLowered;
+  }
+
+  /** Continues a descent. Half of the memory that has been freed comes off the limit, and writes may use the rest. */
+  descend(): void {
+    if (!this.isDescending) return;
+    const surplus = this.spareBytes - Math.max(this.slackBytes, this.wanted);
+    if (!this.isShort) this.setLimit(this.targetBytes);
+    else if (surplus > 0) this.setLimit(this.limitBytes - Math.floor(surplus / 2));
+  }
+
+  /** Raises the limit in force for a segment of a resync, as far as `rules.ceilingBytes` allows. */
+  maybeStretch(bytes: number): void {
+    const { ceilingBytes } = this.rules;
+    if (ceilingBytes === undefined || this.hasSpace(bytes)) return;
+    if (this.usedBytes + bytes + this.reserveBytes <= ceilingBytes) this.limitTo(this.usedBytes + bytes);
+  }
+
+  private get isDescending(): boolean {
+    return this.limitBytes > this.targetBytes;
+  }
+
+  /** Sets the limit to the target, or as far above it as this usage needs. */
+  private limitTo(usedBytes: number): void {
+    this.setLimit(this.targetBytes);
+    // The reserve and the slack grow with the limit.
+    while (this.limitBytes < usedBytes + this.reserveBytes + this.slackBytes)
+      this.setLimit(usedBytes + this.reserveBytes + this.slackBytes);
+  }
+
+  private setLimit(bytes: number): void {
+    this.limitBytes = bytes;
+    this.share = { ...shareOf(bytes, this.shape), usualGrantBytes: usualGrantBytes(this.targetBytes, this.shape) };
   }
 
   /** The memory that is never granted and never used by writes. 0 without a memory limit. */
@@ -204,7 +268,7 @@ export class NodeMemory {
 
   /** The largest cost that can ever be admitted for a single write. */
   get largestWriteBytes(): number {
-    return this.rules.maxBytes - this.reserveBytes - this.slackBytes;
+    return this.limitBytes - this.reserveBytes - this.slackBytes;
   }
 
   /**
@@ -217,6 +281,9 @@ export class NodeMemory {
 
   get pressure(): Pressure {
     if (this.isLimited === false || !this.isShort) return 'none';
+    // Writes would otherwise stall for the whole descent.
+    if (this.isDescending && this.canGain && this.rules.policy !== 'noeviction' && this.hasSpareMemory(0))
+      return 'none';
     return this.canGain ? 'relieving' : 'full';
   }
 
@@ -247,7 +314,7 @@ export class NodeMemory {
 
   /** Whether memory must be reclaimed. */
   get isShort(): boolean {
-    return this.isLimited && this.spareBytes < Math.max(this.slackBytes, this.wanted);
+    return this.isLimited && this.missingBytes > 0;
   }
 
   /** Records that `bytes` were requested and are not available. */
@@ -257,7 +324,10 @@ export class NodeMemory {
 
   /** The bytes that must be freed. */
   get missingBytes(): number {
-    return Math.max(0, Math.max(this.slackBytes, this.wanted) - this.spareBytes);
+    const missing = Math.max(this.slackBytes, this.wanted) - this.spareBytes;
+    if (!this.isDescending) return Math.max(0, missing);
+    const toTarget = missing + this.limitBytes - this.targetBytes;
+    return Math.max(0, missing, Math.min(toTarget, DESCENT_UNITS * this.unitBytes));
   }
 
   /** Returns whether there will be enough memory once `comingBytes` are freed. */
@@ -319,10 +389,15 @@ export class NodeMemory {
 
   private get spareBytes(): number {
     if (!this.isLimited) return Infinity;
-    let bytes = this.rules.maxBytes - this.reserveBytes - this.pool.regionBytes - this.buffers;
+    return this.limitBytes - this.reserveBytes - this.usedBytes;
+  }
+
+  /** The memory that is held or promised. */
+  private get usedBytes(): number {
+    let bytes = this.pool.regionBytes + this.buffers;
     for (const { sums } of this.users) {
       const { heldBytes, promisedBytes } = sums.kept ?? sums.now;
-      bytes -= heldBytes + promisedBytes;
+      bytes += heldBytes + promisedBytes;
     }
     return bytes;
   }

@@ -215,10 +215,20 @@ export class PeerProgress {
     return this.grantedThrough - log.costAt(log.lastIndex);
   }
 
-  /** Records that it has granted `freeBytes` for the entries after `index`. */
-  onGranted(log: PartitionLog, index: number, freeBytes: number): void {
+  /** Drops its grant, and asks for a new one. */
+  voidGrant(): void {
+    this.grantedThrough = 0;
+    this.owesAppend = true;
+  }
+
+  /**
+   * Records that it has granted `freeBytes` for the entries after `index`.
+   * @param mayShrink Whether a memory limit has been lowered, which the peer may learn later than this node.
+   */
+  onGranted(log: PartitionLog, index: number, freeBytes: number, mayShrink = false): void {
     // What comes late, of an index that is dropped here, says less than what was told since.
     if (index < log.firstIndex - 1) return;
+    if (mayShrink || this.grantedThrough >= Number.MAX_SAFE_INTEGER) this.grantedThrough = 0;
     this.grantedThrough = Math.max(this.grantedThrough, log.costAt(index) + freeBytes);
   }
 

@@ -108,6 +108,16 @@ export class PrimaryMemory implements SharedMemory {
     this.canHelp = hasGained;
   }
 
+  /** Whether the limit is or was set at run time, so that a member's latest grant replaces a larger one. */
+  get mayGrantsShrink(): boolean {
+    const { lowerings, rules } = this.deps.memory;
+    return lowerings > 0 || rules.ceilingBytes !== undefined;
+  }
+
+  voidGrants(): void {
+    for (const peer of this.deps.peers()) peer.voidGrant();
+  }
+
   /** Returns whether every member has been heard from since `sinceMs`. */
   isKnownSince(sinceMs: number): boolean {
     for (const peer of this.deps.peers()) if (peer.heardAtMs < sinceMs) return false;

@@ -367,7 +367,7 @@ export class Primary {
         if (reply.index > this.deps.state.log.lastIndex) return; // of a log that this one has replaced
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
         peer.onMatched(reply.index, nowMs, reply.flushedIndex);
-        peer.onGranted(this.deps.state.log, reply.index, reply.freeBytes);
+        peer.onGranted(this.deps.state.log, reply.index, reply.freeBytes, this.memory.mayGrantsShrink);
         peer.pressure = reply.pressure;
         peer.heardAtMs = nowMs;
         this.maybeCommit();

@@ -289,6 +289,7 @@ export class Receiver {
     const { memory, kept } = this.deps;
     // What is only kept for later gives way.
     if (!memory.hasSpace(bytes)) kept.giveUp();
+    memory.maybeStretch(bytes);
     if (!memory.hasSpace(bytes)) return this.breakOff('short');
     if (!this.awaited.delete(number) || !restore(current.store)) return this.breakOff();
     this.deps.port.send(from.nodeId, this.taken({ joinIndex, number, index: 0 }));
@@ -423,6 +424,8 @@ class MemoryGrant {
   /** The cumulative log cost up to which entries may be sent. */
   private limit = 0;
   private mayShrink = true;
+  /** `NodeMemory.lowerings` at the last renewal. A grant from a higher limit could fill the node by itself. */
+  private lowerings = 0;
 
   constructor(memory: NodeMemory) {
     this.memory = memory;
@@ -430,6 +433,7 @@ class MemoryGrant {
 
   /** Returns the unused part of the grant. */
   outstanding(log: PartitionLog): number {
+    if (this.lowerings !== this.memory.lowerings) return 0;
     return Math.max(0, this.limit - log.costAt(log.lastIndex));
   }
 
@@ -447,6 +451,7 @@ class MemoryGrant {
     const granted = this.memory.grantableBytes(askedBytes, outstanding);
     this.limit = log.costAt(log.lastIndex) + (this.mayShrink ? granted : Math.max(granted, outstanding));
     this.mayShrink = false;
+    this.lowerings = this.memory.lowerings;
     return Math.max(0, Math.floor(this.limit - log.costAt(index)));
   }
 }

@@ -20,6 +20,8 @@ export interface NodeReport {
    * earlier release.
    */
   readonly sentinel?: { readonly address: string; readonly masterName: string } | undefined;
+  /** Undefined if the node is down, or if it or the queried node runs an earlier release. */
+  readonly settings?: SettingsReport | undefined;
   readonly role: string;
   readonly term: number;
   readonly commit: number;
@@ -151,4 +153,13 @@ export interface ClusterReport {
   readonly heldBackBy: readonly string[];
   /** The newest map that any running node has applied, or undefined in raft mode. */
   readonly map: MapReport | undefined;
+}
+
+export interface SettingsReport {
+  /** The live settings in force on the node, as CONFIG GET reports them. */
+  readonly values: Readonly<Record<string, string>>;
+  /** The values that have been set for the cluster. */
+  readonly overrides: Readonly<Record<string, string>>;
+  /** The addresses, by kind, of the Redis ports that admit only users while there are none. */
+  readonly lockedPorts: Readonly<Record<string, string>>;
 }

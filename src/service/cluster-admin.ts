@@ -8,6 +8,7 @@ import type { RegistryChange } from '../cluster/membership/registry.js';
 import type { User, UserChange } from '../cluster/users/users.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
+import type { SettingChanges } from './live-settings.js';
 
 export interface ClusterAdmin {
   nodeReport(): Promise<NodeReport>;
@@ -34,6 +35,8 @@ export interface ClusterAdmin {
   stopCluster(clusterId: string): Promise<readonly string[]>;
   /** Sets the persistence mode of all nodes. */
   setPersist(persist: string): Promise<void>;
+  /** Changes live settings of all nodes. */
+  changeSettings(changes: SettingChanges): Promise<void>;
   /** Resolves with false if another change came first. */
   changeRegistry(change: RegistryChange): Promise<boolean>;
   /** Resolves when this node has applied the revision, or after a timeout. */

@@ -33,6 +33,7 @@ import { hashOfStore } from './snapshot/state-hash.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from './store.js';
 import { Uploads } from './log/uploads.js';
 import type { KeyEventBuffer } from './watch/key-event-buffer.js';
+import { tracksReads } from './reclaim/eviction-policy.js';
 
 /**
  * The store's options. The layout and key length are configurable for tests; a cluster uses the standard ones on every
@@ -276,7 +277,7 @@ export class SegmentKvStore implements KvStore {
    */
   private markAsRead(): void {
     const { cap, entry } = this.segments;
-    if (cap.policy !== 'lru' || this.readMarks.size >= LIMITS.maxReadMarks || entry.isTouched) return;
+    if (!tracksReads(cap.policy) || this.readMarks.size >= LIMITS.maxReadMarks || entry.isTouched) return;
     this.readMarks.add(entry.tag);
   }
 }

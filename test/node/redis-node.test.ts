@@ -11,6 +11,7 @@ import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { newPubSub } from '../support/fake-pubsub.js';
 import { NodeBackups } from '../../src/node/backup/node-backups.js';
 import { PLAIN } from '../../src/security/dialer.js';
+import { fakeSettings } from '../support/fake-settings.js';
 
 const TLS = { tlsCert: 'n1.pem', tlsKey: 'n1-key.pem', tlsCa: 'ca.pem' };
 
@@ -32,6 +33,7 @@ test.each<[string, NodeOptions, boolean]>([
   const [registry] = fakeRegistries();
   const parts = {
     config,
+    settings: fakeSettings(config),
     plane,
     service,
     scripts,

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { KeptSums } from '../../src/replication/kept-sums.js';
 import { NodeMemory, type MemoryUser } from '../../src/replication/node-memory.js';
 import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
-import type { EvictionPolicy } from '../../src/store/reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../../src/store/reclaim/eviction-policy.js';
 import { SlabPool } from '../../src/store/segments/slab-pool.js';
 
 const MIB = 1024 * 1024;

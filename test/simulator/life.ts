@@ -32,6 +32,8 @@ import type { Parameters } from './scenario/parameters.js';
 import type { SimMode, SimPlane } from './sim-mode.js';
 import { SimSnapshotFiles } from './snapshot-files.js';
 import { MachineClock, SimThread } from './thread.js';
+import { NO_COMPRESSION } from '../../src/actors/compression/packed-writes.js';
+import { NodeSettings } from '../../src/node/node-settings.js';
 
 /** What a process that ends gives its sockets to send what they hold. */
 const LAST_ANSWERS_MS = 5;
@@ -84,6 +86,7 @@ export class Life implements PeerListener {
   readonly watch = new KeyWatch();
   /** What the node reports for Sentinel discovery until it begins to stop. */
   readonly nodeReport: NodeReport;
+  private readonly settings: NodeSettings;
   private readonly service: RpcServer;
   /** As the main thread knows it. */
   view: ClusterView | undefined;
@@ -99,6 +102,8 @@ export class Life implements PeerListener {
   constructor(world: LifeWorld, options: LifeOptions) {
     const { host, speaker, disk, clockRate, prng, clock, memoryRules } = options;
     const { time, parameters } = world;
+    const own = { memoryRules, compression: NO_COMPRESSION, cgroup: undefined, ecc: undefined };
+    this.settings = new NodeSettings(own, () => Promise.reject(new Error('scenarios propose at the leader')));
     this.host = host;
     this.cluster = world.name;
     this.disk = disk;
@@ -133,7 +138,7 @@ export class Life implements PeerListener {
       clock,
       thread: this.dataThread,
       prng,
-      memoryRules,
+      memoryRules: this.settings.memoryRules,
       watch: this.watch,
       clusterId: () => this.view?.clusterId ?? '',
       submit: (requests, onTaken) => this.submit(requests, onTaken),
@@ -302,6 +307,7 @@ export class Life implements PeerListener {
   /** On the main thread. */
   private onEvents(events: readonly ControlEvent[]): void {
     for (const event of events) if (event.type === 'view') this.view = event.view;
+    this.settings.onRegistry(this.view?.registry?.entries);
     this.plane.onEvents(events);
     if (events.some(({ type }) => type === 'view' || type === 'map')) this.topology.maybePublish();
   }

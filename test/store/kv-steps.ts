@@ -4,7 +4,8 @@
  */
 import fc from 'fast-check';
 import { ALL_DATABASES, keyIn } from '../../src/store/databases.js';
-import { POLICIES, type MemoryRules } from '../../src/store/reclaim/memory-cap.js';
+import { POLICIES } from '../../src/store/reclaim/eviction-policy.js';
+import type { MemoryRules } from '../../src/store/reclaim/memory-cap.js';
 import {
   ALWAYS,
   FOREVER,

@@ -3,7 +3,7 @@
  * takes.
  */
 import { describe, expect, test } from 'vitest';
-import type { EvictionPolicy } from '../../src/store/reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../../src/store/reclaim/eviction-policy.js';
 import { ALWAYS } from '../../src/store/requests.js';
 import type { SegmentKvStore } from '../../src/store/segment-kv-store.js';
 import type { KvStore } from '../../src/store/store.js';

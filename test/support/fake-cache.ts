@@ -89,6 +89,7 @@ export const NO_ADMIN: ClusterAdmin = {
   restartNode: notAsked,
   stopCluster: notAsked,
   setPersist: notAsked,
+  changeSettings: notAsked,
   changeRegistry: notAsked,
   awaitRegistry: notAsked,
   previewLosses: notAsked,

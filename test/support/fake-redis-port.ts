@@ -18,6 +18,7 @@ import { newPubSub } from './fake-pubsub.js';
 import { fakeRegistries } from './fake-registries.js';
 import { RedisSocket } from './redis-socket.js';
 import type { Execute } from './callers.js';
+import { fakeSettings } from './fake-settings.js';
 
 function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwners | undefined): RedisNode {
   const identity = { runId: 'f'.repeat(40), version: '1.2.3', nodeId: 'n1', clusterId: 'c1', mode: 'raft' };
@@ -42,8 +43,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     tunings: new Tunings(),
     pubSub,
     broker: pubSub,
-    evictionPolicy: 'noeviction',
-    maxMemoryBytes: Infinity,
+    settings: fakeSettings(),
     isMaxMemoryDerived: false,
     maxClients: 50_000,
     isLoading: false,

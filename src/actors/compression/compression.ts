@@ -85,7 +85,9 @@ export class Compression {
     });
     if (options === undefined) return;
     this.maker = new DictionaryMaker({
-      isOn: rules.isOn,
+      get isOn() {
+        return rules.isOn;
+      },
       timings: options.timings ?? DICTIONARY_TIMINGS,
       scheduler,
       logger,

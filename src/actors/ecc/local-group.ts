@@ -18,6 +18,7 @@ import { HandOver } from './hand-over.js';
 import type { MeteredPosition } from './load-meter.js';
 import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
+import { tracksReads } from '../../store/reclaim/eviction-policy.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
 const DEFERRED_UPKEEP_MS = 30_000;
@@ -196,7 +197,7 @@ export class LocalGroup implements GroupPort {
       const primary = this.services[position]?.primary;
       if (holds.isEmpty || primary?.serving !== true) continue;
       const { store } = primary;
-      holds.upkeep(store.cap.policy === 'lru' ? (tag) => store.touchTag(tag) : undefined);
+      holds.upkeep(tracksReads(store.cap.policy) ? (tag) => store.touchTag(tag) : undefined);
     }
   }
 

@@ -28,6 +28,7 @@ import { Scrubber, type ScrubbedGroup } from '../recovery/scrubber.js';
 import { Slices } from '../runtime/slices.js';
 import { ShardBuffers } from '../recovery/shard-buffers.js';
 import { MemoryReclaim } from './memory-reclaim.js';
+import type { EvictionPolicy } from '../../store/reclaim/eviction-policy.js';
 
 /** The maintenance rounds between searches for evictable raw segments, each of which scans all segments. */
 const UPKEEPS_PER_ADOPTION = 20;
@@ -57,6 +58,7 @@ export class LocalGroups {
   readonly scrubber: Scrubber;
   private readonly steps: GroupSteps;
   private upkeeps = 0;
+  private policy: EvictionPolicy;
   private readonly reclaim: MemoryReclaim;
   private readonly groupParts: GroupDeps;
   private readonly slices: Slices;
@@ -70,6 +72,7 @@ export class LocalGroups {
     const { scheduler, logger, metrics, scrubIntervalMs: intervalMs } = deps;
     const { memory, k, m } = deps.spec;
     this.deps = deps;
+    this.policy = memory.rules.policy;
     this.reclaim = new MemoryReclaim(
       memory,
       () => this.services,
@@ -294,7 +297,21 @@ export class LocalGroups {
     if (!this.stopped) this.scrubber.tick();
   }
 
+  /** Adopts the memory limit and the eviction policy, if they have changed. */
+  followRules(): void {
+    const { memory } = this.deps.spec;
+    if (memory.followLimit()) {
+      for (const { primary } of this.services) primary.memory.voidGrants();
+      this.pumpAllLater();
+    }
+    if (this.policy === memory.rules.policy) return;
+    this.policy = memory.rules.policy;
+    for (const store of this.stores) store.cap.policy = this.policy;
+    memory.onEase();
+  }
+
   upkeep(): void {
+    this.deps.spec.memory.descend();
     const streams = [...this.replicas()].flatMap((replica) => replica.transfers());
     this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
     for (const service of this.services) {

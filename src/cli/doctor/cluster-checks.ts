@@ -4,9 +4,10 @@ import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js'
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { startCommand } from '../hints/start-command.js';
-import { memoryLimitSentence, MORE_DISK, diskProblems, summary } from '../../reports/status/sentences.js';
+import { MORE_DISK, diskProblems, summary } from '../../reports/status/sentences.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
+import { checkSettings } from './setting-checks.js';
 
 /** If the nodes' wall clocks differ by more than this, keys expire noticeably early or late after a failover. */
 const MAX_SKEW_MS = 2_000;
@@ -45,8 +46,7 @@ export async function checkCluster(
     .filter((_, i) => named || isUsed(endpoints[i], report))
     .map((finding) => (isDown(finding, report) ? { ...finding, fix: 'start it, as shown below' } : finding));
   const [clocks, certificates] = await Promise.all([checkClocks(report, probe), checkCertificates(report, probe)]);
-  const memory = memoryLimitSentence(report) === '' ? [] : [ok('cluster memory', memoryLimitSentence(report))];
-  return [...told, checkService(report), ...memory, ...checkStop(report), ...clocks, ...certificates];
+  return [...told, checkService(report), ...checkSettings(report), ...checkStop(report), ...clocks, ...certificates];
 }
 
 /** Returns a single finding, instead of one for each node of the default layout. */

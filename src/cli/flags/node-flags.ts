@@ -52,6 +52,46 @@ export const nodeFlags = {
 };
 
 /**
+ * The settings that `cluster start` does not pass on: those that it decides itself or that belong to one node, and the
+ * client certificates, which it needs in the environment for its own connections.
+ */
+const NOT_PASSED_ON: readonly SettingName[] = [
+  'mode',
+  'nodes',
+  'basePort',
+  'k',
+  'm',
+  'dataDir',
+  'logLevel',
+  'supervised',
+  'id',
+  'peers',
+  'listen',
+  'advertiseHost',
+  'replace',
+  'tlsCert',
+  'tlsKey',
+  'tlsCa',
+];
+const SHARED_SETTINGS = SETTING_NAMES.filter(
+  (name) => !NOT_PASSED_ON.includes(name) && !/(Listen|Advertise)$/.test(name),
+);
+
+/** The flags that `cluster start` passes on to every node. The nodes read the variables themselves. */
+export const sharedNodeFlags: object = Object.fromEntries(
+  SHARED_SETTINGS.map((name) => [flagOf(name), { ...flagFor(name), env: undefined, helpGroup: 'NODE' }]),
+);
+
+/** Returns the arguments of `node start` for those of `sharedNodeFlags` that were given. */
+export function sharedNodeArguments(flags: Readonly<Record<string, unknown>>): string[] {
+  return SHARED_SETTINGS.map(flagOf).flatMap((flag) => {
+    const value = flags[flag];
+    if (typeof value === 'string' || typeof value === 'number') return [`--${flag}`, String(value)];
+    return value === true ? [`--${flag}`] : [];
+  });
+}
+
+/**
  * Returns the node's options. Flags and environment variables override the configuration file. Throws CONFIG_INVALID
  * for an unusable file.
  */

@@ -36,6 +36,8 @@ export interface LocalClusterOptions {
   readonly basePort: number;
   readonly dataDir: string;
   readonly logLevel: string;
+  /** Further arguments for every node. */
+  readonly nodeArguments?: readonly string[];
   readonly say: (line: string) => void;
 }
 
@@ -132,11 +134,11 @@ function restartCommand(nodeId: string, report: ClusterReport): string {
 function startNodeProcess(
   number: number,
   shape: Shape,
-  { dataDir, logLevel, say }: LocalClusterOptions,
+  { dataDir, logLevel, nodeArguments = [], say }: LocalClusterOptions,
 ): SupervisedNode {
   const { nodeId } = defaultNode(number);
   const folder = join(dataDir, shape.mode, nodeId);
-  const flags = [...shapeFlags(shape), '--id', nodeId, '--data-dir', folder, '--log-level', logLevel];
+  const flags = [...shapeFlags(shape), '--id', nodeId, '--data-dir', folder, '--log-level', logLevel, ...nodeArguments];
   return new SupervisedNode(nodeId, folder, flags, () => say(`${nodeId} has exited and is restarting`));
 }
 

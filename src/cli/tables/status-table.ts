@@ -17,6 +17,7 @@ import {
 import { presentResident } from '../../reports/resident.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
+import { settingLines } from '../../reports/status/settings.js';
 
 const COLUMNS = [
   'node',
@@ -46,7 +47,7 @@ export function statusTable(report: ClusterReport, room = Infinity): string {
   if (undone !== undefined) lines.push(`${undone}; ${TAKE_NOTE}`);
   const paragraphs = [
     table,
-    memoryLimitSentence(report),
+    [memoryLimitSentence(report), ...settingLines(report)].join('\n').trim(),
     lines.join('\n'),
     summary(report),
     savingSentence(report),

@@ -9,7 +9,7 @@ import { keysAmong } from '../exec/key-arguments.js';
 import type { RedisClient, RedisNode } from '../server/redis-client.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { peakBytesOf } from './monitoring-commands.js';
-import { changeSetting, evictionPolicy, maxMemory, settingsOf } from './settings.js';
+import { changeSetting, settingsOf } from './settings.js';
 
 const FLAGS: readonly CommandFlag[] = ['loading', 'stale'];
 
@@ -23,8 +23,7 @@ function config(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
   }
   if (subcommand !== 'get') {
     throw new CommandError(
-      `ERR CONFIG ${subcommand.toUpperCase()} failed - settings cannot be changed at run time; restart the ` +
-        'node with other flags',
+      `ERR CONFIG ${subcommand.toUpperCase()} failed - only GET, SET and RESETSTAT are supported; SET needs no REWRITE`,
     );
   }
   if (args.length < 2) throw new CommandError("ERR wrong number of arguments for 'config|get' command");
@@ -162,7 +161,8 @@ export function serverCommands(table: ReadonlyMap<string, Command>): readonly Co
       since: '2.0.0',
       usage: 'GET pattern [pattern ...] | SET name value [name value ...] | RESETSTAT',
       summary:
-        'Reads settings. Only `notify-keyspace-events` can be changed at run time. Encoding settings, like ' +
+        'Reads settings. SET changes `maxmemory`, `maxmemory-policy`, `slowlog-log-slower-than`, `timeout`, ' +
+        '`compression` and `notify-keyspace-events` for the whole cluster, permanently. Encoding settings, like ' +
         '`hash-max-listpack-entries`, are accepted and have no effect. RESETSTAT resets the statistics of INFO',
       isBarrier: true,
       run: config,
@@ -226,10 +226,10 @@ function memory(node: RedisNode): Section {
     used_memory_peak_human: megabytes(peakBytesOf(node)),
     used_memory_rss: resident,
     used_memory_rss_human: megabytes(resident),
-    maxmemory: maxMemory(node),
-    maxmemory_human: megabytes(Number(maxMemory(node))),
+    maxmemory: node.settings.values.maxmemory,
+    maxmemory_human: megabytes(Number(node.settings.values.maxmemory)),
     dcache_maxmemory_from_cgroup: Number(node.isMaxMemoryDerived),
-    maxmemory_policy: evictionPolicy(node),
+    maxmemory_policy: node.settings.values['maxmemory-policy'],
     mem_fragmentation_ratio: (used === 0 ? 0 : resident / used).toFixed(2),
     mem_fragmentation_bytes: resident - used,
     number_of_cached_scripts: node.scripts.texts.count,

@@ -1,47 +1,30 @@
-/** Exposes a node's settings under their Redis names, for clients that check them at startup. */
+/** Exposes a node's settings under their Redis names, and changes them. */
 import { LIMITS } from '../../base/limits.js';
 import { EVENT_LETTERS, settingOf } from '../../links/pubsub/notifications.js';
-import { MAX_SLOW_REQUESTS, SLOW_MS } from '../../reports/activity/slow-requests.js';
+import { MAX_SLOW_REQUESTS } from '../../reports/activity/slow-requests.js';
 import { DATABASES } from '../../store/databases.js';
 import { DUMP_FILE } from '../backup/backups.js';
 import { arg, CommandError, word } from '../exec/command.js';
 import { OK, type Reply } from '../resp/replies.js';
 import type { RedisClient, RedisNode } from '../server/redis-client.js';
-import { isTuning, type Refusal } from './tunings.js';
+import { isTuning, numberIn, refusalOfTunings, type Refusal } from './tunings.js';
+import { isLiveSetting } from '../../service/live-settings.js';
 
 const KEY_EVENTS = 'notify-keyspace-events';
-const POLICIES: Readonly<Partial<Record<string, string>>> = { lru: 'allkeys-lru', ttl: 'volatile-ttl' };
-/** The flags of `node start` that correspond to settings of Redis. */
-const FLAGS = new Map([
-  ['maxmemory', '--max-memory'],
-  ['maxmemory-policy', '--eviction'],
-  ['appendonly', '--persist'],
-]);
-
-export function evictionPolicy({ evictionPolicy: policy }: RedisNode): string {
-  return POLICIES[policy] ?? policy;
-}
-
-export function maxMemory({ maxMemoryBytes }: RedisNode): string {
-  return String(maxMemoryBytes === Infinity ? 0 : maxMemoryBytes);
-}
 
 export function settingsOf(node: RedisNode): Readonly<Record<string, string>> {
   return {
     databases: String(node.owners === undefined ? DATABASES : 1),
     [KEY_EVENTS]: node.pubSub.notifications.setting,
-    timeout: '0',
     save: '',
     dir: node.backups.folder,
     dbfilename: DUMP_FILE,
     appendonly: node.logsWrites ? 'yes' : 'no',
     'replica-read-only': 'yes',
     'slave-read-only': 'yes',
-    maxmemory: maxMemory(node),
-    'maxmemory-policy': evictionPolicy(node),
+    ...node.settings.values,
     maxclients: String(node.maxClients),
     'proto-max-bulk-len': String(LIMITS.maxValueBytes),
-    'slowlog-log-slower-than': String(SLOW_MS * 1000),
     'slowlog-max-len': String(MAX_SLOW_REQUESTS),
     'cluster-enabled': node.owners === undefined ? 'no' : 'yes',
     ...node.tunings.all,
@@ -61,21 +44,46 @@ export async function changeSetting({ node, authContext }: RedisClient, args: re
     { length: args.length / 2 },
     (_, i) => [word(args, 2 * i), arg(args, 2 * i + 1).toString('latin1')] as const,
   );
-  const others = changes.filter(([name]) => !isTuning(name));
+  const others = changes.filter(([name]) => !isTuning(name) && !isLiveSetting(name));
   const isOfKeyEvents = changes.length === 1 && word(args, 0) === KEY_EVENTS;
-  // Programs make sure of what they need, like `maxmemory-policy noeviction`: what is so already is granted.
+  // Programs make sure of what they need, like `cluster-enabled no`: what is so already is granted.
   const fixed = others.find(([name, text]) => now[name] !== text && !waivesDurability(name, text));
   if (!isOfKeyEvents && fixed !== undefined) {
     const [name] = fixed;
-    const advice = `restart the node with ${FLAGS.get(name) ?? 'other flags'}`;
+    const advice = name === 'appendonly' ? 'use dcache cluster persist' : 'restart the node with other flags';
     throw new CommandError(`ERR CONFIG SET failed - '${name.slice(0, 128)}' cannot be changed at run time; ${advice}`);
   }
   authContext.may('admin');
-  const refusal = isOfKeyEvents
-    ? await changeKeyEvents(node, arg(args, 1))
-    : node.tunings.change(changes.filter(([name]) => isTuning(name)));
+  const refusal = isOfKeyEvents ? await changeKeyEvents(node, arg(args, 1)) : await changeAll(node, changes);
   if (refusal === undefined) return OK;
   throw new CommandError(`ERR CONFIG SET failed (possibly related to argument '${refusal.name}') - ${refusal.problem}`);
+}
+
+/** Changes the live settings and the tunings, unless one of the values is refused. */
+async function changeAll(
+  { settings, tunings, service }: RedisNode,
+  changes: readonly (readonly [name: string, text: string])[],
+): Promise<Refusal | undefined> {
+  const live: Record<string, string> = {};
+  for (const [name, given] of changes) {
+    if (!isLiveSetting(name)) continue;
+    // Redis has its own units: 1m is a million bytes.
+    const text = name === 'maxmemory' ? String(numberIn(given)) : given;
+    // A program that only makes sure of a value must not override the flags for good.
+    if (text === settings.values[name] && settings.overrides[name] === undefined) continue;
+    const problem = settings.problemOf(name, text);
+    if (problem !== undefined) return { name, problem };
+    live[name] = text;
+  }
+  const tuned = changes.filter(([name]) => isTuning(name));
+  const refusal = refusalOfTunings(tuned);
+  if (refusal !== undefined) return refusal;
+  if (Object.keys(live).length > 0) {
+    await service.untilFeature('liveSettings');
+    await settings.change(live);
+  }
+  tunings.change(tuned);
+  return undefined;
 }
 
 /** A client that needs no AOF is served just as well with one, and earlier releases granted this in every mode. */

@@ -51,19 +51,21 @@ export class Tunings {
     return all;
   }
 
-  /**
-   * Applies either all changes or none.
-   * @param changes The settings to change, with lower-case names.
-   * @returns The reason if none were applied.
-   */
-  change(changes: readonly (readonly [name: string, text: string])[]): Refusal | undefined {
-    for (const [name, text] of changes) {
-      const { least = 0 } = TUNINGS.get(currentName(name)) ?? {};
-      if (!(numberIn(text) >= least)) return { name, problem: `argument must be an integer of at least ${least}` };
-    }
+  /** Applies changes that `refusalOfTunings` accepts. */
+  change(changes: Changes): void {
     for (const [name, text] of changes) this.values.set(currentName(name), numberIn(text));
-    return undefined;
   }
+}
+
+/** The settings to change, with lower-case names. */
+type Changes = readonly (readonly [name: string, text: string])[];
+
+export function refusalOfTunings(changes: Changes): Refusal | undefined {
+  for (const [name, text] of changes) {
+    const { least = 0 } = TUNINGS.get(currentName(name)) ?? {};
+    if (!(numberIn(text) >= least)) return { name, problem: `argument must be an integer of at least ${least}` };
+  }
+  return undefined;
 }
 
 export interface Refusal {
@@ -72,7 +74,7 @@ export interface Refusal {
 }
 
 /** Parses a number with an optional unit. Returns NaN if it is invalid. */
-function numberIn(text: string): number {
+export function numberIn(text: string): number {
   const [, digits, unit = ''] = /^(-?\d{1,12})([a-z]*)$/.exec(text.toLowerCase()) ?? [];
   return Number(digits) * (UNITS[unit] ?? NaN);
 }

@@ -25,6 +25,7 @@ import type { ClientPause } from './client-pause.js';
 import type { CommandStats } from './command-stats.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
+import type { LiveSettings } from '../../service/live-settings.js';
 
 /** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
 export const HUNG_UP: Reply = { type: 'no-array' };
@@ -37,10 +38,8 @@ export interface RedisNode {
   readonly version: string;
   readonly nodeId: string;
   readonly mode: string;
-  readonly evictionPolicy: string;
-  /** The memory limit, or Infinity if there is none. */
-  readonly maxMemoryBytes: number;
-  /** Whether the limit comes from the cgroup rather than from `--max-memory`. */
+  readonly settings: LiveSettings;
+  /** Whether the memory limit comes from the cgroup rather than from `--max-memory`. */
   readonly isMaxMemoryDerived: boolean;
   readonly maxClients: number;
   /** Whether the node is reading its data from disk at startup. */

@@ -156,6 +156,11 @@ export class RedisConnection implements Holder, SocketReader {
     this.maybeEnd();
   }
 
+  /** Whether the client is waiting for this node. */
+  get isWaiting(): boolean {
+    return this.places.length > 0 || this.waitsForMemory;
+  }
+
   cutOff(): void {
     this.socket.destroy();
   }

@@ -18,6 +18,7 @@ import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
 import { InputMemory } from './input-memory.js';
 import { RedisConnection, type SharedByConnections } from './redis-connection.js';
 import { ReplyBuffer } from '../resp/replies.js';
+import { closeIdleConnections } from './idle-timeout.js';
 
 /** The longest time that a reply waits for the others of its batch. */
 const LONGEST_WAIT_MS = 10;
@@ -52,6 +53,7 @@ export class RedisServer {
   private dueForFlush: RedisConnection[] = [];
   private plannedForFlush: RedisConnection[] = [];
   private readonly stats: CommandStats;
+  private stopIdleTimeout: (() => void) | undefined;
   private onEmpty: (() => void) | undefined;
 
   constructor(node: RedisNode, logger: Logger, guard: PortGuard = OPEN_PORT, options: RedisServerOptions = {}) {
@@ -91,6 +93,8 @@ export class RedisServer {
     const explain = (error: Error): Error => listenError(error, address, this.flag);
     const bound = await listenOn(this.server, { host, port, backlog: 4096 }, explain);
     this.server.on('error', (error) => this.logger.error(errorFields(error), 'the Redis port failed'));
+    if (this.node.serverMode !== 'sentinel')
+      this.stopIdleTimeout = closeIdleConnections(this.node.settings, this.connections);
     return bound.port;
   }
 
@@ -99,6 +103,7 @@ export class RedisServer {
    * `graceMs` are closed by force.
    */
   async close(graceMs: number): Promise<void> {
+    this.stopIdleTimeout?.();
     if (this.server.listening) this.server.close();
     for (const connection of this.connections) connection.shutDown();
     if (this.connections.size > 0) await this.emptied(graceMs);

@@ -1,6 +1,6 @@
 /** Keeps the most recent slow requests, as many as Redis does. */
 
-/** Slower requests are recorded. This is Redis's default for `slowlog-log-slower-than`. */
+/** The default of `slowlog-log-slower-than`, as in Redis. */
 export const SLOW_MS = 10;
 export const MAX_SLOW_REQUESTS = 128;
 /** Longer keys are truncated to this length. */

@@ -43,7 +43,8 @@ export const WORDS = {
     'shards, from which the data of failed nodes is rebuilt.',
   'ops/s': 'An estimate over the last 20 seconds.',
   share: "The key's share of all requests. One node serves all requests for a key, so a hot key loads that node alone.",
-  duration: 'The time from receiving the complete request to having its reply. Requests of 10 ms or longer are listed.',
+  duration:
+    'The time from receiving the complete request to having its reply. The setting slowlog-log-slower-than decides which requests are listed.',
   'entry node': 'The node that received the request, whichever node served it.',
   result: 'OK, or the error code.',
   TTL: 'The time until the key expires.',

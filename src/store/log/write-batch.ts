@@ -15,7 +15,8 @@ import { ENTRY_KIND } from '../../base/entry-kind.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { decodeWrite, encodeWrite, isOfVersion2 } from '../commands/commands.js';
-import type { EvictionPolicy, MemoryRules } from '../reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
+import type { MemoryRules } from '../reclaim/memory-cap.js';
 import { requestBytes } from '../request-sizes.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 
@@ -31,7 +32,7 @@ const OLDEST_FORMAT = 2;
 
 /** The write kinds in addition to those of the commands (commands/). */
 const KIND = { piece: 7, finish: 8, drop: 9, repack: 18, execute: 31 } as const;
-const POLICY = { noeviction: 0, lru: 1, ttl: 2 } as const;
+const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
 /** The marker of rules with `knowsCollections`, from cluster version 5 on. */
@@ -220,6 +221,8 @@ function decodePolicy(kind: number): EvictionPolicy {
       return 'lru';
     case POLICY.ttl:
       return 'ttl';
+    case POLICY['volatile-lru']:
+      return 'volatile-lru';
     default:
       throw new MalformedBytes(`eviction policy of unknown kind ${kind}`);
   }

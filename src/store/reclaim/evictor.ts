@@ -9,7 +9,7 @@
  * (lasting-segments.ts). In ecc mode reads are counted, and records that were never read are evicted earlier than
  * others (probation.ts).
  *
- * `ttl` evicts the records that ttl-victims.ts chooses.
+ * `ttl` and `volatile-lru` evict the records that ttl-victims.ts chooses.
  *
  * In ecc mode a segment's bytes may not be local, and an acting primary must not evict the newest values merely because
  * only those are. The next segment is therefore chosen among all segments. If it is not local, nothing is evicted,
@@ -168,6 +168,8 @@ export class Evictor {
    * @param freedBytes What this step has evicted so far; a large value may have freed enough.
    */
   finishSegment(freedBytes: number, mostTouched: number): number {
+    // The segment may have been started under an earlier policy.
+    if (this.cap.policy !== 'lru') return 0;
     const segment = this.currentSegment();
     if (!this.cap.isOfNode || freedBytes === 0 || segment === undefined || this.offset === 0) return 0;
     const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: new Set() };
@@ -188,7 +190,9 @@ export class Evictor {
   evictFrom(number: number): number {
     const segment = this.store.table.maybe(number);
     if (segment?.isCleanable !== true || !this.store.isIntact(segment)) return 0;
-    if (this.cap.policy === 'ttl') return this.endExpiringIn(segment);
+    // The policy may have changed during the fetch.
+    if (this.cap.policy === 'noeviction') return 0;
+    if (this.cap.policy !== 'lru') return this.endExpiringIn(segment);
     this.begin(segment);
     const spared: Spared = { touched: 0, headless: 0, kept: 0, passed: undefined };
     const mostTouched = Math.min(MAX_SPARED_BYTES, segment.liveBytes / 2);
@@ -214,11 +218,12 @@ export class Evictor {
         return next === undefined || next.isRaw ? 0 : next.number;
       }
       case 'ttl':
+      case 'volatile-lru':
         return this.ttl.segmentElsewhere((segment) => this.mayEmpty(segment))?.number ?? 0;
     }
   }
 
-  /** Evicts a value that expires soon. Returns the bytes that have become dead, or 0 if no value has a TTL. */
+  /** Evicts a value with a TTL. Returns the bytes that have become dead, or 0 if no value has a TTL. */
   evictSoonest(isLastResort: boolean): number {
     const location = this.ttl.next();
     if (location === 0) return 0;

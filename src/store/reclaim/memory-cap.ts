@@ -9,6 +9,7 @@
  */
 import type { PartitionStore } from '../segments/partition-store.js';
 import { segmentCharge } from '../segments/segment.js';
+import type { EvictionPolicy } from './eviction-policy.js';
 
 /**
  * The maximum share of the segment budget that live records may fill, excluding the two open segments and the one
@@ -30,18 +31,16 @@ const INDEX_BYTES_PER_ENTRY = 12;
 const INDEX_SLACK_BYTES = 64 * 1024;
 const INDEX_FIXED_BYTES = 4096;
 
-export const POLICIES = ['noeviction', 'lru', 'ttl'] as const;
-export type EvictionPolicy = (typeof POLICIES)[number];
-
-export function isEvictionPolicy(text: string): text is EvictionPolicy {
-  return (POLICIES as readonly string[]).includes(text);
-}
-
 /** A store's memory limit and eviction policy. */
 export interface MemoryRules {
   /** The limit on everything that is counted, or Infinity for no limit. */
   readonly maxBytes: number;
   readonly policy: EvictionPolicy;
+  /**
+   * In ecc mode, how far a resync may exceed `maxBytes`. Only a limit that was set at run time has this, because the
+   * cluster may hold more than it allows. It is not logged.
+   */
+  readonly ceilingBytes?: number | undefined;
   /**
    * With `lru`, multi-record values stay while they are in use (evictor.ts). This is a flag because replicas must
    * decide alike, and those of release 0.2.0 lack the behaviour.

@@ -128,6 +128,7 @@ export class SpaceAllocator {
       case 'lru':
         return this.deps.evictor.evictColdest(isLastResort, mostTouched);
       case 'ttl':
+      case 'volatile-lru':
         return this.deps.evictor.evictSoonest(isLastResort);
     }
   }

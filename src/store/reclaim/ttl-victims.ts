@@ -2,10 +2,13 @@
  * This module chooses the record that the `ttl` policy evicts. It samples records at a random position in the index and
  * takes the one that expires first, as Redis does. If none of them has a TTL, it searches the segment with the earliest
  * expiry.
+ *
+ * `volatile-lru` samples alike, and takes the oldest record without a read mark. Each sample clears the mark of its first
+ * candidate, so a mark lasts for about one turnover of the keys with a TTL, as with CLOCK.
  */
 import { avalanche } from '../segments/byte-hash.js';
 import { IndexCursor } from '../index/hash-index.js';
-import { type Location, locationAt, segmentOf } from '../segments/layout.js';
+import { type Location, locationAt, offsetOf, segmentOf } from '../segments/layout.js';
 import type { PartitionStore } from '../segments/partition-store.js';
 import { RECORD_LAZY_FREE, RecordView } from '../segments/record.js';
 import type { Segment } from '../segments/segment.js';
@@ -13,6 +16,8 @@ import type { MemoryCap } from './memory-cap.js';
 
 /** The number of records that one eviction samples. Redis takes 5 and a pool of 16. */
 const SAMPLES = 16;
+/** Ranks the records with a read mark after all others. */
+const READ_RANK = 2 ** 48;
 const LOWEST_TAG = -(2 ** 31);
 
 export class TtlVictims {
@@ -33,7 +38,7 @@ export class TtlVictims {
     this.isEvictable = isEvictable;
   }
 
-  /** Returns a record on this node that expires soon, or 0 if none has a TTL. */
+  /** Returns a record on this node to evict, or 0 if none has a TTL. */
   next(): Location {
     return this.sample() || this.search();
   }
@@ -41,21 +46,30 @@ export class TtlVictims {
   private sample(): Location {
     const cursor = this.cursor;
     const { index } = this.store;
-    let soonest = Infinity;
+    let lowest = Infinity;
     let location = 0;
     let more = index.seek(cursor, avalanche(++this.draws)) || index.seek(cursor, LOWEST_TAG);
     for (let sample = 0; sample < SAMPLES && more; sample++) {
       if (this.store.table.get(segmentOf(cursor.location)).isRaw) {
         this.store.readAt(cursor.location, this.view);
-        const { expiresAtMs } = this.view;
-        if (expiresAtMs > 0 && expiresAtMs < soonest && this.isEvictable(this.view)) {
-          soonest = expiresAtMs;
+        const rank = this.cap.policy === 'volatile-lru' ? this.recencyOf(cursor.location) : this.view.expiresAtMs;
+        if (this.view.expiresAtMs > 0 && rank < lowest && this.isEvictable(this.view)) {
+          if (location === 0 && this.cap.policy === 'volatile-lru')
+            this.store.table.get(segmentOf(cursor.location)).clearTouched(offsetOf(cursor.location));
+          lowest = rank;
           location = cursor.location;
         }
       }
       more = index.advance(cursor);
     }
     return location;
+  }
+
+  private recencyOf(location: Location): number {
+    const segment = this.store.table.get(segmentOf(location));
+    // Snapshots lack `usedAt`, so replicas in raft mode cannot decide by it.
+    const writtenAt = this.cap.isOfNode ? segment.usedAt : segment.serial;
+    return segment.isTouched(offsetOf(location)) ? READ_RANK + writtenAt : writtenAt;
   }
 
   /** Returns the non-local segment with the earliest known expiry time. */

@@ -19,7 +19,8 @@ import { HEAD_VALUE_BYTES } from './fragments.js';
 import { HashStore } from '../hashes/hash-store.js';
 import { type Location, segmentOf, STANDARD_LAYOUT } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
-import { type EvictionPolicy, MemoryCap } from '../reclaim/memory-cap.js';
+import { type EvictionPolicy, tracksReads } from '../reclaim/eviction-policy.js';
+import { MemoryCap } from '../reclaim/memory-cap.js';
 import { PartitionStore } from './partition-store.js';
 import { Placement } from './placement.js';
 import {
@@ -400,10 +401,10 @@ export class SegmentStore {
    * harmless.
    */
   touchTag(tag: number): void {
-    if (this.cap.policy !== 'lru') return;
+    if (!tracksReads(this.cap.policy)) return;
     const { index, table } = this.partition;
     for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
-      if (this.cap.isOfNode) table.countRead(location);
+      if (this.cap.isOfNode && this.cap.policy === 'lru') table.countRead(location);
       else table.touch(location);
     }
   }

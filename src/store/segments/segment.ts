@@ -245,6 +245,10 @@ export class Segment {
     return bitAt(this.touchedBits, offset);
   }
 
+  clearTouched(offset: number): void {
+    if (this.touchedBits.length > 0) clearBit(this.touchedBits, offset);
+  }
+
   setTouched(offset: number): void {
     if (this.touchedBits.length === 0) this.touchedBits = new Uint8Array(this.liveBits.length);
     const span = offset >>> SPAN_SHIFT;

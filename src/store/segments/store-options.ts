@@ -4,7 +4,7 @@ import type { MarkedCounts } from '../databases.js';
 import type { KeyHash } from '../index/key-hash.js';
 import type { SegmentLayout } from './layout.js';
 import type { LocationCommands } from './location-commands.js';
-import type { EvictionPolicy } from '../reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { PartitionStore } from './partition-store.js';
 import type { SlabPool } from './slab-pool.js';
 

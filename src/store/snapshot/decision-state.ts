@@ -2,11 +2,12 @@
  * This module serializes, as numbers, all state outside the partition that a store's later decisions depend on.
  * Snapshots and the state hash use it.
  */
-import { POLICIES } from '../reclaim/memory-cap.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
+/** The policies by their number in a snapshot. */
+const POLICIES = ['noeviction', 'lru', 'ttl', 'lru', 'volatile-lru'] as const;
 /** The policy number that stands for `lru` that keeps large values. */
-const KEEPS_LARGE = POLICIES.length;
+const KEEPS_LARGE = 3;
 /**
  * The separator before each list that a store with `knowsCollections` adds. It is lower than any number in the lists.
  */
@@ -16,10 +17,7 @@ const SMALL_RECORDS = NEXT_LIST - 1;
 /** Takes the place of that number in a store that also has `hasLargeElements`. */
 const LARGE_ELEMENTS = NEXT_LIST - 2;
 
-/**
- * Returns the decision state. The policy is encoded as its index in the list of policies, or as the index after the
- * last.
- */
+/** Returns the decision state. The policy is encoded as its index in POLICIES. */
 export function decisionStateOf(store: SegmentStore): readonly number[] {
   return [
     store.clockMs,
@@ -48,7 +46,7 @@ export function restoreDecisionState(store: SegmentStore, state: readonly number
   const [expiringBytes = 0, largeValues = 0, keyCount = 0] = state.slice(6);
   store.advanceClock(clock);
   store.cap.keepsLarge = policy === KEEPS_LARGE;
-  store.cap.restore(maxBytes, store.cap.keepsLarge ? 'lru' : (POLICIES[policy] ?? 'noeviction'), descent);
+  store.cap.restore(maxBytes, POLICIES[policy] ?? 'noeviction', descent);
   store.placement.restore(write, move);
   const [remains, lasting] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
   store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, remains < 0 ? undefined : remains));

@@ -8,7 +8,7 @@ import { Prng } from '../../../src/base/prng.js';
 import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { fieldsIn } from '../../../src/store/hashes/fields.js';
-import type { EvictionPolicy } from '../../../src/store/reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../../../src/store/reclaim/eviction-policy.js';
 import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/store/requests.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
 import { VirtualNodes, type Outcome } from './virtual-nodes.js';

@@ -8,6 +8,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { checkCluster, type ClusterProbe } from '../../../src/cli/doctor/cluster-checks.js';
 import { presentFindings } from '../../../src/cli/doctor/finding.js';
 import { checkAddons, checkDataFolder, checkNode } from '../../../src/cli/doctor/machine-checks.js';
+import { checkSettings } from '../../../src/cli/doctor/setting-checks.js';
 
 const node = (nodeId: string, changes: Partial<NodeReport> = {}): NodeReport => ({
   nodeId,
@@ -214,4 +215,33 @@ test('nodes that want TLS are not taken for nodes that are down', async () => {
   expect(others).toEqual([]);
   expect(finding).toMatchObject({ state: 'problem', message: expect.stringContaining('it requires TLS') as string });
   expect(finding?.fix).toMatch(/--tls-ca/);
+});
+
+test('a missing limit, differing settings and a port that admits no client are warnings', () => {
+  const nodes = [
+    node('n1', { settings: { values: { maxmemory: '0', timeout: '0' }, overrides: {}, lockedPorts: {} } }),
+    node('n2', {
+      settings: {
+        values: { maxmemory: '134217728', timeout: '0' },
+        overrides: {},
+        lockedPorts: { standalone: 'n2:7501' },
+      },
+    }),
+    node('n3'),
+  ];
+  const findings = checkSettings({
+    clusterId: 'abc',
+    mode: 'raft',
+    needed: 2,
+    up: 3,
+    nodes,
+    clusterVersion: 9,
+    heldBackBy: [],
+    map: undefined,
+  });
+  expect(findings.map(({ state, message }) => `${state}: ${message}`)).toEqual([
+    expect.stringContaining('warning: no memory limit at n1:'),
+    'warning: the nodes disagree on maxmemory: off at n1; 128.0 MiB at n2',
+    expect.stringContaining('warning: no client is admitted at n2:7501:'),
+  ]);
 });

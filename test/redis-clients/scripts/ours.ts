@@ -63,10 +63,14 @@ export const OURS: Scripts = {
     ],
     ['LPUSHY queue', "-ERR unknown command 'LPUSHY', with args beginning with: 'queue' "],
   ],
-  'settings are not changed from here': [
+  'fixed settings and unknown policies are refused': [
     [
-      'CONFIG SET maxmemory 1',
-      "-ERR CONFIG SET failed - 'maxmemory' cannot be changed at run time; restart the node with --max-memory",
+      'CONFIG SET maxclients 1',
+      "-ERR CONFIG SET failed - 'maxclients' cannot be changed at run time; restart the node with other flags",
+    ],
+    [
+      'CONFIG SET maxmemory-policy allkeys-lfu',
+      "-ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy') - argument must be one of noeviction, allkeys-lru, volatile-ttl, volatile-lru; the nearest to allkeys-lfu is allkeys-lru",
     ],
     ['CONFIG SET timeout 0', '+OK'],
   ],

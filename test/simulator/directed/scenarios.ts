@@ -6,6 +6,7 @@ import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
+import { SETTING_SCENARIOS } from './setting-scenarios.js';
 
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
   Object.entries({
@@ -15,5 +16,6 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...RAFT_SCENARIOS,
     ...REPLICATION_SCENARIOS,
     ...BACKUP_SCENARIOS,
+    ...SETTING_SCENARIOS,
   }),
 );

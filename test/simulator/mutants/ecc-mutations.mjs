@@ -8,6 +8,7 @@ import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
+import { SETTING_MUTATIONS } from './setting-mutations.mjs';
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
 export const ECC_MUTATIONS = [
@@ -555,5 +556,6 @@ export const ECC_MUTATIONS = [
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...BACKUP_MUTATIONS,
+  ...SETTING_MUTATIONS,
   ...JOURNAL_MUTATIONS,
 ];

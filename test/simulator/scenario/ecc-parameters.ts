@@ -6,7 +6,8 @@ import { type Persist, PERSISTS } from '../../../src/cluster/membership/members.
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { MAX_SEGMENTS, SegmentLayout } from '../../../src/store/segments/layout.js';
 import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js';
-import { NO_CAP, type EvictionPolicy, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../../../src/store/reclaim/eviction-policy.js';
+import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import {
   ALL_STOPPED,
   DISK_FULL,

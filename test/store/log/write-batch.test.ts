@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { MalformedBytes } from '../../../src/base/byte-reader.js';
 import { ENTRY_KIND } from '../../../src/base/entry-kind.js';
 import { decodeWriteBatch, encodeWriteBatch, WRITE_OVERHEAD_BYTES } from '../../../src/store/log/write-batch.js';
-import { POLICIES } from '../../../src/store/reclaim/memory-cap.js';
+import { POLICIES } from '../../../src/store/reclaim/eviction-policy.js';
 import { requestBytes } from '../../../src/store/request-sizes.js';
 import { headerAt } from '../../support/batch-header.js';
 import { someWrite } from '../../support/request-arbitraries.js';

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { EvictionPolicy } from '../../../src/store/reclaim/memory-cap.js';
+import type { EvictionPolicy } from '../../../src/store/reclaim/eviction-policy.js';
 import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import type { Condition } from '../../../src/store/segments/store-options.js';
 import { RecordRefs } from '../../../src/store/segments/record.js';

@@ -4,7 +4,7 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { accountOf } from '../../../src/store/segment-kv-store.js';
 import { SipKeyHash } from '../../../src/store/index/key-hash.js';
-import { POLICIES } from '../../../src/store/reclaim/memory-cap.js';
+import { POLICIES } from '../../../src/store/reclaim/eviction-policy.js';
 import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { SnapshotLoader, cutSnapshot } from '../../../src/store/snapshot/snapshot.js';
 import { hashOfStore } from '../../../src/store/snapshot/state-hash.js';

@@ -3,7 +3,7 @@ import { resolveDataDir } from '../../../node/data-dir.js';
 import { defaultClusterFolder } from '../../../cluster/default-layout.js';
 import { basePortOf } from '../../../node/config.js';
 import { BaseCommand } from '../../base-command.js';
-import { shapeFlags } from '../../flags/node-flags.js';
+import { shapeFlags, sharedNodeArguments, sharedNodeFlags } from '../../flags/node-flags.js';
 import { runLocalCluster } from '../../nodes/local-cluster.js';
 import { reportServerFailure } from '../../failure.js';
 import { EXIT_DATA } from '../../../base/errors.js';
@@ -20,9 +20,11 @@ export default class ClusterStart extends BaseCommand {
     '<%= config.bin %> cluster start --mode ecc --k 4 --m 2',
     '<%= config.bin %> cluster start --mode raft --nodes 3',
     '<%= config.bin %> cluster start --base-port 8100',
+    '<%= config.bin %> cluster start --max-memory 256mb --eviction allkeys-lru',
   ];
   static override flags = {
     ...shapeFlags,
+    ...sharedNodeFlags,
     'data-dir': Flags.string({
       description: "parent directory of the nodes' data directories",
       env: 'DCACHE_DATA_DIR',
@@ -47,6 +49,7 @@ export default class ClusterStart extends BaseCommand {
       basePort,
       dataDir: isUsual ? defaultClusterFolder(basePort) : resolveDataDir(flags['data-dir']),
       logLevel: flags['log-level'],
+      nodeArguments: sharedNodeArguments(flags),
       say: (line) => {
         if (!this.jsonEnabled()) standardWriter(1).write(`${line}\n`);
       },

@@ -20,12 +20,15 @@ export class CapChecker {
 
   check({ host, memory }: EccLife): void {
     if (memory?.isLimited !== true) return;
-    const { heldBytes, rules } = memory;
+    const { heldBytes, limitBytes } = memory;
+    if (memory.rules.ceilingBytes === undefined && limitBytes !== memory.rules.maxBytes) {
+      this.cluster.fail('only a limit that was set at run time is a target', `${host} goes by ${limitBytes} bytes`);
+    }
     if (!memory.isCountedRight) {
       this.cluster.fail('memory sums are kept no longer than they are true', `${host} goes by old ones`);
     }
-    if (heldBytes > rules.maxBytes) {
-      this.cluster.fail('memory cap', `${host} holds ${heldBytes} of ${rules.maxBytes} bytes`);
+    if (heldBytes > limitBytes) {
+      this.cluster.fail('memory cap', `${host} holds ${heldBytes} of ${limitBytes} bytes`);
     }
     if (!memory.isShort || this.short.has(memory)) return;
     this.short.add(memory);

@@ -123,12 +123,40 @@ export interface NodeStatusResponse {
     | number
     | undefined;
   /** Absent if the Sentinel port is disabled, if the node is down, or if it or the queried node runs an earlier release. */
-  sentinel?: SentinelPort | undefined;
+  sentinel?:
+    | SentinelPort
+    | undefined;
+  /** Absent if the node is down, or if it or the queried node runs an earlier release. */
+  settings?: NodeSettings | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
   key: string;
   value: number;
+}
+
+export interface NodeSettings {
+  /** The live settings in force on the node, as CONFIG GET reports them. */
+  values: { [key: string]: string };
+  /** The values that have been set for the cluster. */
+  overrides: { [key: string]: string };
+  /** The addresses, by kind, of the Redis ports that admit only users while there are none. */
+  lockedPorts: { [key: string]: string };
+}
+
+export interface NodeSettings_ValuesEntry {
+  key: string;
+  value: string;
+}
+
+export interface NodeSettings_OverridesEntry {
+  key: string;
+  value: string;
+}
+
+export interface NodeSettings_LockedPortsEntry {
+  key: string;
+  value: string;
 }
 
 export interface SentinelPort {
@@ -394,6 +422,19 @@ export interface SetPersistRequest {
 }
 
 export interface SetPersistResponse {
+}
+
+export interface ChangeSettingsRequest {
+  /** New values by the names of CONFIG SET. An empty value resets the setting to each node's own. */
+  changes: { [key: string]: string };
+}
+
+export interface ChangeSettingsRequest_ChangesEntry {
+  key: string;
+  value: string;
+}
+
+export interface ChangeSettingsResponse {
 }
 
 export interface ChangeRegistryRequest {
@@ -913,6 +954,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     leastAnswerMs: 0,
     residentBytes: undefined,
     sentinel: undefined,
+    settings: undefined,
   };
 }
 
@@ -1031,6 +1073,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.sentinel !== undefined) {
       SentinelPort.encode(message.sentinel, writer.uint32(386).fork()).join();
+    }
+    if (message.settings !== undefined) {
+      NodeSettings.encode(message.settings, writer.uint32(482).fork()).join();
     }
     return writer;
   },
@@ -1355,6 +1400,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             message.sentinel = SentinelPort.decode(reader, reader.uint32());
             continue;
           }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.settings = NodeSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1410,6 +1463,254 @@ export const NodeStatusResponse_BytesForEntry: MessageFns<NodeStatusResponse_Byt
             }
 
             message.value = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeSettings(): NodeSettings {
+  return { values: {}, overrides: {}, lockedPorts: {} };
+}
+
+export const NodeSettings: MessageFns<NodeSettings> = {
+  encode(message: NodeSettings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.values).forEach(([key, value]: [string, string]) => {
+      NodeSettings_ValuesEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    globalThis.Object.entries(message.overrides).forEach(([key, value]: [string, string]) => {
+      NodeSettings_OverridesEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+    });
+    globalThis.Object.entries(message.lockedPorts).forEach(([key, value]: [string, string]) => {
+      NodeSettings_LockedPortsEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeSettings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeSettings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = NodeSettings_ValuesEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.values[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = NodeSettings_OverridesEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.overrides[entry2.key] = entry2.value;
+            }
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = NodeSettings_LockedPortsEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.lockedPorts[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeSettings_ValuesEntry(): NodeSettings_ValuesEntry {
+  return { key: "", value: "" };
+}
+
+export const NodeSettings_ValuesEntry: MessageFns<NodeSettings_ValuesEntry> = {
+  encode(message: NodeSettings_ValuesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeSettings_ValuesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeSettings_ValuesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeSettings_OverridesEntry(): NodeSettings_OverridesEntry {
+  return { key: "", value: "" };
+}
+
+export const NodeSettings_OverridesEntry: MessageFns<NodeSettings_OverridesEntry> = {
+  encode(message: NodeSettings_OverridesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeSettings_OverridesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeSettings_OverridesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNodeSettings_LockedPortsEntry(): NodeSettings_LockedPortsEntry {
+  return { key: "", value: "" };
+}
+
+export const NodeSettings_LockedPortsEntry: MessageFns<NodeSettings_LockedPortsEntry> = {
+  encode(message: NodeSettings_LockedPortsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeSettings_LockedPortsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeSettings_LockedPortsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
             continue;
           }
         }
@@ -3582,6 +3883,147 @@ export const SetPersistResponse: MessageFns<SetPersistResponse> = {
   },
 };
 
+function createBaseChangeSettingsRequest(): ChangeSettingsRequest {
+  return { changes: {} };
+}
+
+export const ChangeSettingsRequest: MessageFns<ChangeSettingsRequest> = {
+  encode(message: ChangeSettingsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.changes).forEach(([key, value]: [string, string]) => {
+      ChangeSettingsRequest_ChangesEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeSettingsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeSettingsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = ChangeSettingsRequest_ChangesEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.changes[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeSettingsRequest_ChangesEntry(): ChangeSettingsRequest_ChangesEntry {
+  return { key: "", value: "" };
+}
+
+export const ChangeSettingsRequest_ChangesEntry: MessageFns<ChangeSettingsRequest_ChangesEntry> = {
+  encode(message: ChangeSettingsRequest_ChangesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeSettingsRequest_ChangesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeSettingsRequest_ChangesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeSettingsResponse(): ChangeSettingsResponse {
+  return {};
+}
+
+export const ChangeSettingsResponse: MessageFns<ChangeSettingsResponse> = {
+  encode(_: ChangeSettingsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeSettingsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeSettingsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseChangeRegistryRequest(): ChangeRegistryRequest {
   return { revision: 0, changeId: "", entries: [] };
 }
@@ -5325,6 +5767,15 @@ export const ClusterDefinition = {
       requestType: SetPersistRequest as typeof SetPersistRequest,
       requestStream: false,
       responseType: SetPersistResponse as typeof SetPersistResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Changes live settings of all nodes, either all of them or none. */
+    changeSettings: {
+      name: "ChangeSettings",
+      requestType: ChangeSettingsRequest as typeof ChangeSettingsRequest,
+      requestStream: false,
+      responseType: ChangeSettingsResponse as typeof ChangeSettingsResponse,
       responseStream: false,
       options: {},
     },

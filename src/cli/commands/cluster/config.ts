@@ -1,0 +1,51 @@
+import { Args, Flags } from '@oclif/core';
+import { DcacheError } from '../../../base/errors.js';
+import { changeSettings } from '../../../grpc/cluster-client.js';
+import { summarizeSettings } from '../../../reports/status/settings.js';
+import { LIVE_SETTINGS } from '../../../service/live-settings.js';
+import { askCluster } from '../../ask-cluster.js';
+import { BaseCommand, connectionFlags } from '../../base-command.js';
+import { fetchReport } from '../../report-source.js';
+
+const NAME_WIDTH = Math.max(...LIVE_SETTINGS.map(({ length }) => length));
+
+export default class ClusterConfig extends BaseCommand {
+  static override summary = 'Show or change the settings of a running cluster';
+  static override description =
+    'A change applies to all nodes, outlives restarts, and overrides their flags until it is reset. ' +
+    'CONFIG SET changes the same settings.';
+  static override examples = [
+    '<%= config.bin %> cluster config',
+    '<%= config.bin %> cluster config maxmemory 2gb',
+    '<%= config.bin %> cluster config maxmemory-policy allkeys-lru',
+    '<%= config.bin %> cluster config maxmemory --reset',
+  ];
+  static override args = {
+    name: Args.string({ description: 'the setting', options: [...LIVE_SETTINGS] }),
+    value: Args.string({ description: 'its new value' }),
+  };
+  static override flags = {
+    ...connectionFlags,
+    reset: Flags.boolean({ description: "return the setting to each node's own value" }),
+  };
+
+  async run(): Promise<object> {
+    const { args, flags } = await this.parse(ClusterConfig);
+    const { name, value } = args;
+    if (value === '') throw new DcacheError('INVALID_ARGUMENT', 'the value is empty; --reset removes a setting');
+    if (flags.reset && (name === undefined || value !== undefined))
+      throw new DcacheError('INVALID_ARGUMENT', '--reset takes the name of a setting, and no value');
+    if (name !== undefined && (flags.reset || value !== undefined)) {
+      const changes = { [name]: value ?? '' };
+      await askCluster(flags, (address, timeoutMs, dialer) => changeSettings(address, changes, timeoutMs, dialer));
+    }
+    const shown = summarizeSettings(await fetchReport(flags)).filter((each) => each.name === (name ?? each.name));
+    if (shown.length === 0)
+      throw new DcacheError('INVALID_ARGUMENT', 'the node runs a release without live settings: upgrade the cluster');
+    for (const each of shown)
+      this.log(
+        `${each.name.padEnd(NAME_WIDTH)}  ${each.text}${each.source === 'cluster' ? ' (set for the cluster)' : ''}`,
+      );
+    return { settings: shown.map((each) => ({ name: each.name, source: each.source, values: each.values })) };
+  }
+}

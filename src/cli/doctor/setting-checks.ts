@@ -1,0 +1,40 @@
+/** Checks that the nodes agree on their settings, have a memory limit, and admit clients at their Redis ports. */
+import type { ClusterReport } from '../../reports/cluster-report.js';
+import { memoryLimitSentence } from '../../reports/status/sentences.js';
+import { summarizeSettings } from '../../reports/status/settings.js';
+import { type Finding, ok, warning } from './finding.js';
+
+export function checkSettings(report: ClusterReport): Finding[] {
+  return [...checkLimit(report), ...checkAgreement(report), ...checkPorts(report)];
+}
+
+function checkLimit(report: ClusterReport): Finding[] {
+  const check = 'cluster memory';
+  const unlimited = report.nodes
+    .filter(({ settings }) => settings?.values.maxmemory === '0')
+    .map(({ nodeId }) => nodeId);
+  if (unlimited.length === 0) return memoryLimitSentence(report) === '' ? [] : [ok(check, memoryLimitSentence(report))];
+  const message = `no memory limit at ${unlimited.join(', ')}: the data can grow until the node is killed`;
+  return [warning(check, message, 'dcache cluster config maxmemory SIZE')];
+}
+
+function checkAgreement(report: ClusterReport): Finding[] {
+  const differing = summarizeSettings(report).filter(({ isUniform }) => !isUniform);
+  return differing.map(({ name, text, source }) => {
+    const condition = name === 'maxmemory' && source === 'cluster' ? ', with a value that fits every cgroup' : '';
+    return warning(
+      'settings',
+      `the nodes disagree on ${name}: ${text}`,
+      `dcache cluster config ${name} VALUE${condition}`,
+    );
+  });
+}
+
+function checkPorts({ nodes }: ClusterReport): Finding[] {
+  const addresses = nodes.flatMap(({ settings }) => Object.values(settings?.lockedPorts ?? {}));
+  if (addresses.length === 0) return [];
+  const message = `no client is admitted at ${addresses.join(', ')}: plaintext ports beyond loopback need a user, and there is none`;
+  const fix =
+    'start all nodes with --cluster-secret-file, then dcache user set NAME --role admin; or start them with --insecure';
+  return [warning('Redis ports', message, fix)];
+}

@@ -1,0 +1,31 @@
+/** Declares the settings that change while the cluster runs. node/node-settings.ts implements them. */
+
+/** The names are those of Redis, which has all but the last. */
+export const LIVE_SETTINGS = [
+  'maxmemory',
+  'maxmemory-policy',
+  'slowlog-log-slower-than',
+  'timeout',
+  'compression',
+] as const;
+export type LiveSetting = (typeof LIVE_SETTINGS)[number];
+
+export function isLiveSetting(name: string): name is LiveSetting {
+  return LIVE_SETTINGS.some((known) => known === name);
+}
+
+/** New values by name. An empty value resets the setting to each node's own. */
+export type SettingChanges = Readonly<Record<string, string>>;
+
+export interface LiveSettings {
+  /** The values in force on this node, as CONFIG GET reports them. */
+  readonly values: Readonly<Record<LiveSetting, string>>;
+  /** The values that have been set for the cluster, and override those of the nodes. */
+  readonly overrides: Readonly<Partial<Record<LiveSetting, string>>>;
+  /** Calls `listener` after each change, until the returned function is called. */
+  subscribe(listener: () => void): () => void;
+  /** Returns why the setting cannot have this value, or undefined if it can. */
+  problemOf(name: LiveSetting, text: string): string | undefined;
+  /** Makes all changes or none, for the whole cluster. Rejects with INVALID_ARGUMENT for a bad name or value. */
+  change(changes: SettingChanges): Promise<void>;
+}

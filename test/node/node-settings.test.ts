@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { resolveConfig } from '../../src/node/config.js';
+import { NO_LIMITS } from '../../src/system/machine-limits.js';
+import { fakeSettings } from '../support/fake-settings.js';
+
+const MIB = 1024 ** 2;
+
+test('a value of the cluster overrides the flag until it is reset', async () => {
+  const settings = fakeSettings(resolveConfig({ maxMemory: '64mb', eviction: 'allkeys-lru' }, 1));
+  const { memoryRules, compression } = settings;
+  await settings.change({ maxmemory: 'off', 'maxmemory-policy': 'VOLATILE-TTL', compression: 'yes' });
+  expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([Infinity, 'ttl', true]);
+  await settings.change({ maxmemory: '', 'maxmemory-policy': '', compression: '' });
+  expect([memoryRules.maxBytes, memoryRules.policy, compression.isOn]).toEqual([64 * MIB, 'lru', false]);
+});
+
+test.each([
+  ['maxmemory', '17gb', 'from 1mb to 16gb'],
+  ['maxmemory-policy', 'volatile-lfu', 'the nearest to volatile-lfu is volatile-lru'],
+  ['timeout', '-1', 'at least 0'],
+  ['port', '1', 'not one of the settings'],
+])('%s %s is refused, and nothing changes', async (name, value, why) => {
+  const settings = fakeSettings();
+  await expect(settings.change({ compression: 'on', [name]: value })).rejects.toThrow(why);
+  expect(settings.overrides).toEqual({});
+});
+
+test('a limit beyond the cgroup is refused, and reduced if another node has accepted it', async () => {
+  const settings = fakeSettings(
+    resolveConfig({ mode: 'raft', nodes: 1 }, 1, { ...NO_LIMITS, memoryBytes: 1000 * MIB }),
+  );
+  await expect(settings.change({ maxmemory: '2gb' })).rejects.toThrow('at most 800mb');
+  settings.onRegistry([['config:maxmemory', String(2048 * MIB)]]);
+  expect(settings.memoryRules.maxBytes).toBe(800 * MIB);
+});

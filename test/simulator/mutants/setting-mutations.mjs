@@ -1,0 +1,29 @@
+/** Lists the bugs to inject into live settings (docs/internals/storage.md). */
+
+/** @type {readonly import('./mutations.mjs').Mutation[]} */
+export const SETTING_MUTATIONS = [
+  {
+    name: 'lowering-keeps-grants',
+    breaks: 'I48 d: lowering the limit voids the grants',
+    scenario: 'the grants of a high limit exceed a lower one',
+    file: 'src/replication/node-memory.ts',
+    find: 'if (isLowered) this.lowerings++;',
+    put: '',
+  },
+  {
+    name: 'resync-under-lowered-limit',
+    breaks: 'I48 d: a resync may exceed the target',
+    scenario: 'a node resyncs under a limit below the data',
+    file: 'src/replication/receiver.ts',
+    find: 'memory.maybeStretch(bytes);',
+    put: '',
+  },
+  {
+    name: 'volatile-evicts-any-key',
+    breaks: 'I48 e: volatile policies evict only keys with a TTL',
+    scenario: 'a limit below the data evicts in raft mode',
+    file: 'src/store/reclaim/ttl-victims.ts',
+    find: 'this.view.expiresAtMs > 0 && rank',
+    put: 'rank',
+  },
+];
