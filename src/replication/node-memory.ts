@@ -160,7 +160,8 @@ export class NodeMemory {
     this.targetBytes = maxBytes;
     this.isLimited = maxBytes !== Infinity;
     for (const { sums } of this.users) sums.forget();
-    this.limitTo(this.usedBytes);
+    // The new grants must not use up the slack, which overwrites and consumers need.
+    this.limitTo(this.usedBytes + partitionsHeld(this.shape) * usualGrantBytes(maxBytes, this.shape));
     this.onEase();
     return isLowered;
   }
