@@ -7,7 +7,7 @@ import { A, type Director, type Scenario, setOf } from './director.js';
 
 const LEAST_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 /** More than one partition can hold under that limit, most of which is reserved. */
-const EXCESS_BYTES = 600_000;
+const EXCESS_BYTES = 900_000;
 const VALUE = 'x'.repeat(12_000);
 
 /** @param revision The number of earlier changes. */
@@ -72,7 +72,7 @@ export const SETTING_SCENARIOS: Record<string, Scenario> = {
     await configure(sim, 0, LEAST_BYTES, 'noeviction');
     sim.expect('I48: growth is refused', await write(sim, 'later', 1), []);
     (await sim.failOver(A)).start();
-    await sim.untilHealthy();
+    await sim.until('I48: redundancy returns', () => sim.ecc.map.groups.every(({ inSync }) => inSync.length === 5));
     await sim.ask(sim.primary(A), { type: 'flush' });
   },
 
