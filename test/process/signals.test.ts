@@ -1,4 +1,6 @@
 /** Tests repeated signals and forced exits. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { beforeAll, expect } from 'vitest';
 import type { Child } from '../support/child.js';
 import { retryTransient } from '../support/retry-transient.js';
@@ -76,6 +78,28 @@ eccScene(
     expect(await second.ended).toEqual({ exitCode: 6, signal: null });
     expect(second.stderr).toMatch(/not all nodes have written their values: .*n1 was killed by SIGKILL/);
     expect(second.stdout).not.toMatch(/^stopped$/m);
+  },
+  RS_2_1,
+);
+
+eccScene(
+  '`cluster start` passes its flags on, and uses their secret to restart a cluster that has users',
+  async (scene) => {
+    useDefaultLayout(scene, 1);
+    const file = join(scene.folder, 'secret');
+    writeFileSync(file, '0123456789abcdef'.repeat(4), { mode: 0o600 });
+    const secret = ['--cluster-secret-file', file];
+    const args = ['cluster', 'start', '--mode', 'raft', '--nodes', '1', '--max-memory', '64mb', ...secret];
+    const first = scene.spawn('cluster start', args);
+    await first.says('memory limit: 64.0 MiB');
+    const addUser = ['user', 'set', 'ops', '--role', 'admin', '--new-password-file', file, ...secret];
+    await scene.until('the user exists', async () => (await scene.spawn('user set', addUser).ended).exitCode === 0);
+    first.signal('SIGTERM');
+    await first.ended;
+    const second = scene.spawn('cluster start', args);
+    await second.says('The cluster is running.');
+    second.signal('SIGTERM');
+    expect(await second.ended).toEqual({ exitCode: 0, signal: null });
   },
   RS_2_1,
 );

@@ -54,11 +54,16 @@ export function credentialsOf(flags: CredentialFlags): ClientCredentials {
 /**
  * Creates a dialer from the environment, for a command that lacks these flags and starts its nodes with that
  * environment. Throws CONFIG_INVALID or INVALID_ARGUMENT.
+ * @param secretFile The cluster secret that the nodes get as a flag, if any.
  */
-export function dialerOfEnvironment(): Dialer {
+export function dialerOfEnvironment(secretFile?: string): Dialer {
   const given = Object.entries(credentialFlags).map(([name, { env = '' }]) => [name, process.env[env]]);
   const { tls, ...others } = Object.fromEntries(given) as Readonly<Record<string, string | undefined>>;
-  return dialerOf({ ...others, tls: tls === 'true' });
+  return dialerOf({
+    ...others,
+    tls: tls === 'true',
+    'cluster-secret-file': secretFile ?? others['cluster-secret-file'],
+  });
 }
 
 /** Creates a dialer from the flags. Throws CONFIG_INVALID or INVALID_ARGUMENT. */

@@ -38,6 +38,8 @@ export interface LocalClusterOptions {
   readonly logLevel: string;
   /** Further arguments for every node. */
   readonly nodeArguments?: readonly string[];
+  /** The cluster secret among those arguments, without which a cluster that has users reports nothing. */
+  readonly secretFile?: string | undefined;
   readonly say: (line: string) => void;
 }
 
@@ -48,7 +50,7 @@ export interface LocalClusterOptions {
 export async function runLocalCluster(options: LocalClusterOptions): Promise<string | undefined> {
   const { say } = options;
   const shape = resolveShape(options);
-  await refuseSecond(shape.basePort);
+  await refuseSecond(options);
   const running: SupervisedNode[] = [];
   // Before the first node runs: a signal that ended this process by itself would leave it behind.
   const shutdown = new ClusterShutdown(say);
@@ -59,7 +61,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
       running.push(node);
       shutdown.add(node);
     }
-    report = await untilServing(running, shape.basePort);
+    report = await untilServing(running, options);
     say(statusTable(report, terminalWidth()));
     say(nextSteps(describeStarted(report, running, shape), programName(), process.env));
   } catch (error) {
@@ -92,8 +94,9 @@ function writesValuesOnStop(report: ClusterReport | undefined): boolean {
 }
 
 /** Throws PORT_IN_USE if a default-layout cluster is already running on these ports. */
-async function refuseSecond(basePort: number): Promise<void> {
-  const { nodes, mode } = (await askFirst(basePort)) ?? {};
+async function refuseSecond(options: LocalClusterOptions): Promise<void> {
+  const { basePort } = options;
+  const { nodes, mode } = (await askFirst(options)) ?? {};
   if (nodes === undefined) return;
   const names = nodes.filter(({ up }) => up).map(({ nodeId }) => nodeId);
   const status = typedBy({ program: programName(), flags: basePortFlag(basePort) }, 'dcache cluster status');
@@ -143,13 +146,13 @@ function startNodeProcess(
 }
 
 /** Waits until all nodes are up and a leader is elected. Rejects as soon as a node exits. */
-async function untilServing(running: readonly SupervisedNode[], basePort: number): Promise<ClusterReport> {
+async function untilServing(running: readonly SupervisedNode[], options: LocalClusterOptions): Promise<ClusterReport> {
   let deadline = performance.now() + START_TIMEOUT_MS;
   const someExit = Promise.race(
     running.map(async ({ nodeId, logFile, exited }) => ({ nodeId, logFile, how: (await exited).how })),
   );
   for (;;) {
-    const outcome = await Promise.race([someExit, askFirst(basePort)]);
+    const outcome = await Promise.race([someExit, askFirst(options)]);
     if (outcome !== undefined && 'how' in outcome) {
       throw new DcacheError(
         'CONFIG_INVALID',
@@ -190,8 +193,8 @@ function isServing({ up, nodes }: ClusterReport, running: readonly SupervisedNod
  * Fetches the first node's report, or undefined if it does not respond. Rejects if the environment specifies an
  * unusable user or files.
  */
-async function askFirst(basePort: number): Promise<ClusterReport | undefined> {
-  const dialer = dialerOfEnvironment();
+async function askFirst({ basePort, secretFile }: LocalClusterOptions): Promise<ClusterReport | undefined> {
+  const dialer = dialerOfEnvironment(secretFile);
   try {
     return await fetchClusterReport(defaultNode(1, basePort).clientListen, 1_000, dialer);
   } catch (error) {

@@ -50,6 +50,7 @@ export default class ClusterStart extends BaseCommand {
       dataDir: isUsual ? defaultClusterFolder(basePort) : resolveDataDir(flags['data-dir']),
       logLevel: flags['log-level'],
       nodeArguments: sharedNodeArguments(flags),
+      secretFile: 'cluster-secret-file' in flags ? String(flags['cluster-secret-file']) : undefined,
       say: (line) => {
         if (!this.jsonEnabled()) standardWriter(1).write(`${line}\n`);
       },
