@@ -136,7 +136,7 @@ describe('cluster status', () => {
     const small = node(3, { ecc: { ...ecc, refillPauseMs: 8_000 } });
     const [, line] = statusTable(report([node(1), node(2), small])).split('\n\n');
     expect(line).toBe(
-      'n3 cannot fit its share of the data under its --max-memory: restart it with a higher limit, or delete keys; the resync is retried in 8 s',
+      'n3 cannot fit its share of the data under its --max-memory: raise the limit with dcache cluster config maxmemory SIZE, or delete keys; the resync is retried in 8 s',
     );
   });
 

@@ -190,7 +190,9 @@ function whatToDo(
     ];
   }
   if ((row?.ecc?.refillPauseMs ?? 0) > 0) {
-    return [`restart ${nodeId} with a larger --max-memory, or delete keys: its share of the data does not fit`];
+    return [
+      `the share of ${nodeId} does not fit; delete keys, or raise the limit: dcache cluster config maxmemory SIZE`,
+    ];
   }
   if (stage === 'removed' && isAwaited(nodeId, report)) return [letInAgain(nodeId, report)];
   if (stage === 'removed') {

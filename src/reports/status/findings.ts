@@ -111,7 +111,7 @@ function fullNodes(nodes: readonly NodeLoad[]): readonly Finding[] {
   const text =
     `${names} ${full.length === 1 ? 'has' : 'have'} less than 5% of --max-memory left: keys are evicted, or ` +
     'writes are rejected.';
-  const toDo = ['restart nodes with a larger --max-memory, or add a node: dcache cluster add NAME'];
+  const toDo = ['raise the limit: dcache cluster config maxmemory SIZE', 'or add a node: dcache cluster add NAME'];
   return [{ severity: 'hint', text, toDo }];
 }
 

@@ -56,8 +56,8 @@ export function recoveryLines(nodes: readonly NodeReport[]): readonly string[] {
   const cannot = paused.map(({ nodeId, ecc }) => {
     const again = `the resync is retried in ${presentTime(ecc?.refillPauseMs ?? 0)}`;
     return (
-      `${nodeId} cannot fit its share of the data under its --max-memory: restart it with a higher limit, or ` +
-      `delete keys; ${again}`
+      `${nodeId} cannot fit its share of the data under its --max-memory: raise the limit with ` +
+      `dcache cluster config maxmemory SIZE, or delete keys; ${again}`
     );
   });
   const refilling = recoveryProgress(nodes).map((progress) => {

@@ -208,7 +208,7 @@ export class SpaceAllocator {
     return new DcacheError(
       'STORE_FULL',
       `the store has no free memory for ${neededBytes} more bytes under its limit of ${cap.maxBytes} bytes ` +
-        `(policy ${cap.policy}): raise --max-memory, choose an eviction policy or delete keys`,
+        `(policy ${cap.policy}): delete keys, or override --max-memory or --eviction with dcache cluster config`,
     );
   }
 }

@@ -98,7 +98,9 @@ describe('an explanation', () => {
 
   test('of a node whose cap is too small says that it needs a larger one', () => {
     const told = explained(clusterOf(LEARNS, { 1: { ecc: eccOf(1, { refillPauseMs: 900 }) } }));
-    expect(told.toDo).toEqual([expect.stringMatching(/^restart n1 with a larger --max-memory/)]);
+    expect(told.toDo).toEqual([
+      expect.stringMatching(/^the share of n1 does not fit.* cluster config maxmemory SIZE$/),
+    ]);
   });
 
   test('of a node that is refilled says by whom, and that nobody has to do anything', () => {

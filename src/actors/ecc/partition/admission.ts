@@ -137,7 +137,7 @@ export class Admission {
     return new DcacheError(
       'STORE_FULL',
       `a node that would hold the value has no free memory under its --max-memory for the ${bytes} bytes that ` +
-        `it may need, ${why}: raise --max-memory on all nodes, or ${other}`,
+        `it may need, ${why}: raise the limit (dcache cluster config maxmemory SIZE), or ${other}`,
     );
   }
 

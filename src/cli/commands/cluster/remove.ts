@@ -105,8 +105,8 @@ function whatIsNext(before: ClusterReport, after: ClusterReport, node: string): 
   const { nodes, withoutRoom } = successorsOf(after, node);
   if (withoutRoom > 0) {
     return (
-      `${withoutRoom} of its shard positions are unassigned, because no node has enough free memory: restart ` +
-      'nodes with a larger --max-memory, or add one (`dcache cluster add`)'
+      `${withoutRoom} of its shard positions are unassigned, because no node has enough free memory: raise ` +
+      'the limit (`dcache cluster config maxmemory SIZE`), or add a node (`dcache cluster add`)'
     );
   }
   if (nodes.length > 0) {
