@@ -483,7 +483,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       pool,
       links: { send: (to, message) => this.links?.send(to, message) },
       lease: this.lease,
-      nearRules: nearRules(this.deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules.maxBytes),
+      nearRules: nearRules(this.deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules),
       confirmsReads: this.deps.confirmsReads ?? false,
       clusterVersion: () => this.currentView?.clusterVersion ?? 0,
       scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),
@@ -631,8 +631,8 @@ export class ShardStore implements DataPlane, DataLinkHandler {
     const { maxBytes } = this.deps.memoryRules;
     this.deps.logger.warn(
       { maxBytes, pauseMs },
-      "this node's share of the data does not fit under --max-memory: restart it with a higher limit, or " +
-        'delete keys; the resync will be retried',
+      "this node's share of the data does not fit under --max-memory: raise the limit with " +
+        'dcache cluster config maxmemory SIZE, or delete keys; the resync will be retried',
     );
   }
 

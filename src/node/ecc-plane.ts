@@ -71,7 +71,7 @@ export class EccPlane implements NodePlane {
     const marker = new LimitMarker(config.dataFolder, logger);
     this.marker = marker;
     deps.settings.subscribe(() => {
-      if (deps.settings.overrides.maxmemory !== undefined) marker.set();
+      if (deps.settings.wasLimitSet) marker.set();
     });
     this.persistence = new Persistence({
       self: this.self,

@@ -26,6 +26,8 @@ import { derivedLimitBytes, USUAL_OVERHEAD_BYTES } from './memory-limit.js';
 import { parseBytes } from './option-checks.js';
 
 const PREFIX = 'config:';
+/** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
+const LIMIT_WAS_SET = 'config:maxmemory-was-set';
 const MIB = 1024 ** 2;
 
 type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'compression' | 'cgroup' | 'ecc'>;
@@ -76,6 +78,11 @@ export class NodeSettings implements LiveSettings {
     return this.packing;
   }
 
+  /** Whether the cluster has, or once had, a memory limit that overrides the flags. */
+  get wasLimitSet(): boolean {
+    return this.memory.ceilingBytes !== undefined;
+  }
+
   /** The threshold of the slow log, or Infinity if it is disabled. */
   get slowMs(): number {
     const micros = Number(this.values['slowlog-log-slower-than']);
@@ -100,15 +107,15 @@ export class NodeSettings implements LiveSettings {
       const name = key.slice(PREFIX.length);
       if (key.startsWith(PREFIX) && isLiveSetting(name)) overrides[name] = value;
     }
-    if (LIVE_SETTINGS.every((name) => overrides[name] === this.overrides[name])) return;
+    const wasLimitSet = overrides.maxmemory !== undefined || entries.some(([key]) => key === LIMIT_WAS_SET);
+    const isSame = LIVE_SETTINGS.every((name) => overrides[name] === this.overrides[name]);
+    if (isSame && wasLimitSet === this.wasLimitSet) return;
     this.overrides = overrides;
     const { memory, own, ceilingBytes } = this;
     const { maxmemory, compression, 'maxmemory-policy': policy = '' } = overrides;
-    memory.overrideBytes = memory.ceilingBytes = undefined;
-    if (maxmemory !== undefined) {
-      memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(Number(maxmemory), ceilingBytes);
-      memory.ceilingBytes = ceilingBytes;
-    }
+    memory.ceilingBytes = wasLimitSet ? ceilingBytes : undefined;
+    if (maxmemory === undefined) memory.overrideBytes = undefined;
+    else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(Number(maxmemory), ceilingBytes);
     memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
     this.packing.isOn = compression === undefined ? own.compression.isOn : compression === 'on';
     for (const listener of this.listeners) listener();
@@ -133,6 +140,7 @@ export class NodeSettings implements LiveSettings {
       if (typeof parsed !== 'string') throw new DcacheError('INVALID_ARGUMENT', `${name}: ${parsed.problem}`);
       return [PREFIX + name, parsed];
     });
+    if ((changes.maxmemory ?? '') !== '') entries.push([LIMIT_WAS_SET, 'yes']);
     await this.propose(entries);
   }
 

@@ -69,14 +69,15 @@ interface Share {
   readonly wantedCapBytes: number;
 }
 
-function shareOf(maxBytes: number, shape: NodeShape): Share {
+/** @param targetBytes Decides what the node takes on: grants and shard positions. */
+function shareOf(maxBytes: number, shape: NodeShape, targetBytes = maxBytes): Share {
   const isLimited = maxBytes !== Infinity;
   return {
     reserveBytes: isLimited ? reserveBytes(maxBytes, shape) : 0,
     unitBytes: unitBytes(maxBytes, shape),
     slackBytes: isLimited ? slackBytes(maxBytes, shape) : 0,
-    usualGrantBytes: usualGrantBytes(maxBytes, shape),
-    mostPlaces: mostPlaces(maxBytes, shape),
+    usualGrantBytes: usualGrantBytes(targetBytes, shape),
+    mostPlaces: mostPlaces(targetBytes, shape),
     wantedCapBytes: isLimited && !isEnough(maxBytes, shape) ? minMemoryLimitBytes(shape) : 0,
   };
 }
@@ -94,8 +95,8 @@ export class NodeMemory {
   /** How often the limit has been lowered. Each time voids all grants. */
   lowerings = 0;
   private targetBytes: number;
-  /** Whether loaded data may exceed a limit that was set at run time, and has not been compared with it yet. */
-  private mayStartAbove: boolean;
+  /** `rules.ceilingBytes` at the last `followLimit`. Once there is one, the data that was loaded may exceed the target. */
+  private ceilingBytes: number | undefined;
   readonly deadBytes = new DeadByteBudget();
   private shape: NodeShape;
   /** Derived from the memory limit and the node's shard positions. */
@@ -119,7 +120,6 @@ export class NodeMemory {
     this.isLimited = rules.maxBytes !== Infinity;
     this.shape = shape;
     this.limitBytes = this.targetBytes = rules.maxBytes;
-    this.mayStartAbove = rules.ceilingBytes !== undefined;
     this.share = shareOf(rules.maxBytes, shape);
   }
 
@@ -150,20 +150,20 @@ export class NodeMemory {
     this.setLimit(this.targetBytes);
   }
 
-  /** Adopts a changed `rules.maxBytes`. Returns whether it is lower, so that primaries must ask for new grants. */
-  followLimit(): boolean {
-    const { maxBytes } = this.rules;
-    if (maxBytes === this.targetBytes && !this.mayStartAbove) return false;
+  /** Adopts a changed `rules.maxBytes`. Returns how it changed; after a lowering, primaries must ask for new grants. */
+  followLimit(): 'lowered' | 'raised' | undefined {
+    const { maxBytes, ceilingBytes } = this.rules;
+    if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
     const isLowered = maxBytes < this.targetBytes;
     if (isLowered) this.lowerings++;
-    this.mayStartAbove = false;
+    this.ceilingBytes = ceilingBytes;
     this.targetBytes = maxBytes;
     this.isLimited = maxBytes !== Infinity;
     for (const { sums } of this.users) sums.forget();
     // The new grants must not use up the slack, which overwrites and consumers need.
-    this.limitTo(this.usedBytes + partitionsHeld(this.shape) * usualGrantBytes(maxBytes, this.shape));
+    this.limitTo(partitionsHeld(this.shape) * usualGrantBytes(maxBytes, this.shape));
     this.onEase();
-    return isLowered;
+    return isLowered ? 'lowered' : 'raised';
   }
 
   /** Continues a descent. Half of the memory that has been freed comes off the limit, and writes may use the rest. */
@@ -178,16 +178,18 @@ export class NodeMemory {
   maybeStretch(bytes: number): void {
     const { ceilingBytes } = this.rules;
     if (ceilingBytes === undefined || this.hasSpace(bytes)) return;
-    if (this.usedBytes + bytes + this.reserveBytes <= ceilingBytes) this.limitTo(this.usedBytes + bytes);
+    if (this.usedBytes + bytes + this.reserveBytes <= ceilingBytes) this.limitTo(bytes);
   }
 
   private get isDescending(): boolean {
     return this.limitBytes > this.targetBytes;
   }
 
-  /** Sets the limit to the target, or as far above it as this usage needs. */
-  private limitTo(usedBytes: number): void {
+  /** Sets the limit to the target, or as far above it as the usage and `extraBytes` need. */
+  private limitTo(extraBytes: number): void {
     this.setLimit(this.targetBytes);
+    if (!this.hasSpareMemory(extraBytes)) this.pool.releaseHoles();
+    const usedBytes = this.usedBytes + extraBytes;
     // The reserve and the slack grow with the limit.
     while (this.limitBytes < usedBytes + this.reserveBytes + this.slackBytes)
       this.setLimit(usedBytes + this.reserveBytes + this.slackBytes);
@@ -195,7 +197,7 @@ export class NodeMemory {
 
   private setLimit(bytes: number): void {
     this.limitBytes = bytes;
-    this.share = { ...shareOf(bytes, this.shape), usualGrantBytes: usualGrantBytes(this.targetBytes, this.shape) };
+    this.share = shareOf(bytes, this.shape, this.targetBytes);
   }
 
   /** The memory that is never granted and never used by writes. 0 without a memory limit. */

@@ -19,9 +19,12 @@ import { type NodeMemory, type Pressure, PRESSURES } from './node-memory.js';
 import type { ParityFolds } from './parity-shards.js';
 import type { PartitionState } from './partition-state.js';
 import type { EntryRecorder } from './recorded-store.js';
+import type { EvictionPolicy } from '../store/reclaim/eviction-policy.js';
 
 /** The minimum interval between memory requests to a member. */
 const ASK_AGAIN_MS = 5;
+/** How much later than this node a member usually learns of new memory rules, at most. */
+const RULES_LAG_MS = 200;
 /** Cleaning starts no step while this fraction of a unit has not been applied on all members. */
 const PACE_SHARE = 0.5;
 /** An allowance of this many units counts as plentiful. */
@@ -50,6 +53,8 @@ export class PrimaryMemory implements SharedMemory {
   private denied = 0;
   /** Whether the last attempt to free memory for full members was of any use. */
   private canHelp = true;
+  /** Reports from before this time may go by earlier memory rules, and are no reason to refuse a write. */
+  private rulesKnownAtMs = -Infinity;
 
   constructor(deps: PrimaryMemoryDeps) {
     this.deps = deps;
@@ -114,13 +119,15 @@ export class PrimaryMemory implements SharedMemory {
     return lowerings > 0 || rules.ceilingBytes !== undefined;
   }
 
-  voidGrants(): void {
-    for (const peer of this.deps.peers()) peer.voidGrant();
+  onRulesChanged(isLowered: boolean, nowMs: number): void {
+    this.rulesKnownAtMs = nowMs + RULES_LAG_MS;
+    this.canHelp = true;
+    if (isLowered) for (const peer of this.deps.peers()) peer.voidGrant();
   }
 
   /** Returns whether every member has been heard from since `sinceMs`. */
   isKnownSince(sinceMs: number): boolean {
-    for (const peer of this.deps.peers()) if (peer.heardAtMs < sinceMs) return false;
+    for (const peer of this.deps.peers()) if (peer.heardAtMs < Math.max(sinceMs, this.rulesKnownAtMs)) return false;
     return true;
   }
 
@@ -174,6 +181,10 @@ export class PrimaryMemory implements SharedMemory {
   }
 
   // ------------------------------------------------------------------ SharedMemory
+
+  get policy(): EvictionPolicy {
+    return this.deps.memory.rules.policy;
+  }
 
   get isTight(): boolean {
     return this.pressure !== 'none';

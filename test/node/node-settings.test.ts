@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { resolveConfig } from '../../src/node/config.js';
 import { NO_LIMITS } from '../../src/system/machine-limits.js';
 import { fakeSettings } from '../support/fake-settings.js';
+import { nearRules } from '../../src/actors/ecc/partition/near-holds.js';
 
 const MIB = 1024 ** 2;
 
@@ -32,4 +33,21 @@ test('a limit beyond the cgroup is refused, and reduced if another node has acce
   await expect(settings.change({ maxmemory: '2gb' })).rejects.toThrow('at most 800mb');
   settings.onRegistry([['config:maxmemory', String(2048 * MIB)]]);
   expect(settings.memoryRules.maxBytes).toBe(800 * MIB);
+});
+
+test('a resync may exceed the flag after a reset, but only if a limit was set before', async () => {
+  const settings = fakeSettings(resolveConfig({ maxMemory: '64mb' }, 1));
+  await settings.change({ maxmemory: '' });
+  expect(settings.memoryRules.ceilingBytes).toBeUndefined();
+  await settings.change({ maxmemory: '1gb' });
+  await settings.change({ maxmemory: '' });
+  expect(settings.memoryRules.ceilingBytes).toBe(Infinity);
+});
+
+test('the table of client-side caches follows the limit', async () => {
+  const settings = fakeSettings();
+  const rules = nearRules(10, settings.memoryRules);
+  rules.pairsLeft--;
+  await settings.change({ maxmemory: '16mb' });
+  expect(rules.pairsLeft).toBe(nearRules(10, { maxBytes: 16 * MIB }).pairsLeft - 1);
 });

@@ -80,7 +80,7 @@ it.each(['lru', 'ttl'] as const)('makes room by policy %s with what is in memory
 });
 
 /** Memory shared with other partitions, of which there is none left: as at a full node. */
-const SHORT: SharedMemory = {
+const SHORT: Omit<SharedMemory, 'policy'> = {
   isTight: true,
   isAmple: false,
   mayClean: true,
@@ -103,8 +103,7 @@ it.each(['noeviction', 'lru', 'ttl'] as const)(
       (list, reclaims) => {
         const primary = new DecidingPrimary(recordedStore());
         const { store } = primary;
-        store.cap.share(SHORT);
-        store.cap.policy = policy;
+        store.cap.share({ ...SHORT, policy });
         const witness = emptyPartition();
         const changed = (): void => {
           for (const entry of primary.takeEntries()) apply(witness, entry);

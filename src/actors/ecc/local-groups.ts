@@ -300,25 +300,20 @@ export class LocalGroups {
   /** Adopts the memory limit and the eviction policy, if they have changed. */
   followRules(): void {
     const { memory } = this.deps.spec;
-    if (memory.followLimit()) {
-      for (const { primary } of this.services) primary.memory.voidGrants();
-      this.pumpAllLater();
-    }
-    if (this.policy === memory.rules.policy) return;
+    const change = memory.followLimit();
+    if (change === undefined && this.policy === memory.rules.policy) return;
     this.policy = memory.rules.policy;
-    for (const store of this.stores) store.cap.policy = this.policy;
     memory.onEase();
+    const nowMs = this.deps.scheduler.nowMs();
+    for (const { primary } of this.services) primary.memory.onRulesChanged(change === 'lowered', nowMs);
+    this.pumpAllLater();
   }
 
   upkeep(): void {
     this.deps.spec.memory.descend();
     const streams = [...this.replicas()].flatMap((replica) => replica.transfers());
     this.watch.observe(streams, this.map, this.deps.scheduler.nowMs());
-    for (const service of this.services) {
-      const { primary } = service;
-      if (primary.serving) primary.store.cap.policy = this.deps.spec.memory.rules.policy;
-      service.forgetSettled();
-    }
+    for (const service of this.services) service.forgetSettled();
     for (const group of this.groups.values()) {
       if (!group.defersUpkeep) for (const service of group.led()) this.keepUp(service);
     }

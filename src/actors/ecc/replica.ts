@@ -70,8 +70,8 @@ export interface PartitionMemory {
   readonly consumerReserveBytes: number;
   /** Returns whether values may grow through a change of this cost. */
   hasSpaceFor(bytes: number): boolean;
-  /** Drops the members' grants after the limit has been lowered, and asks for new ones. */
-  voidGrants(): void;
+  /** Outdates the members' reports after a change of the limit or the policy. A lowered limit also voids their grants. */
+  onRulesChanged(isLowered: boolean, nowMs: number): void;
   /** Whether a release of memory is still in progress. */
   readonly isReleasing: boolean;
   /** The bytes that this node will gain when the release completes. */

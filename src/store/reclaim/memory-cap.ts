@@ -37,8 +37,8 @@ export interface MemoryRules {
   readonly maxBytes: number;
   readonly policy: EvictionPolicy;
   /**
-   * In ecc mode, how far a resync may exceed `maxBytes`. Only a limit that was set at run time has this, because the
-   * cluster may hold more than it allows. It is not logged.
+   * In ecc mode, how far a resync may exceed `maxBytes`. It is defined once a limit has been set at run time, because
+   * the cluster may then hold more than the limit allows. It is not logged.
    */
   readonly ceilingBytes?: number | undefined;
   /**
@@ -84,6 +84,8 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
  * (replication/node-memory.ts), so a store only has to ask what cleaning may do.
  */
 export interface SharedMemory {
+  /** The node's eviction policy, which may change at any time. */
+  readonly policy: EvictionPolicy;
   /** Whether memory is so low on some node that cleaning should run ahead of need. */
   readonly isTight: boolean;
   /** Whether so much memory is free that cleaning may be deferred. */
@@ -101,7 +103,6 @@ export interface SharedMemory {
 }
 
 export class MemoryCap {
-  policy: EvictionPolicy = 'noeviction';
   /** See `MemoryRules.keepsLarge`. */
   keepsLarge = false;
   /** See `MemoryRules.knowsCollections`. */
@@ -117,6 +118,7 @@ export class MemoryCap {
   isOfNode = false;
   private readonly store: PartitionStore;
   private limit = Infinity;
+  private ownPolicy: EvictionPolicy = 'noeviction';
   /**
    * While usage exceeds a lowered memory limit, the lowest usage since the limit was lowered; otherwise 0. The new
    * limit is approached gradually with subsequent writes, not in one long pause.
@@ -126,6 +128,15 @@ export class MemoryCap {
 
   constructor(store: PartitionStore) {
     this.store = store;
+  }
+
+  /** A store that shares its node's memory goes by the node's policy. */
+  get policy(): EvictionPolicy {
+    return this.shared?.policy ?? this.ownPolicy;
+  }
+
+  set policy(policy: EvictionPolicy) {
+    this.ownPolicy = policy;
   }
 
   /** The memory limit in bytes, or Infinity if there is none. */

@@ -115,6 +115,7 @@ export class SlabPool {
   private lingeringBytesTotal = 0;
   /** The touched bytes of the regions with no allocations. */
   private idleBytes = 0;
+  private releasesHoles = false;
 
   constructor(pages?: SlabPages) {
     this.pages = pages;
@@ -125,9 +126,12 @@ export class SlabPool {
     return this.touchedBytesTotal;
   }
 
-  /** The part of `slabBytes` in regions that have an allocation. The rest is available for blocks of any size. */
+  /**
+   * The part of `slabBytes` in regions that have an allocation, without the holes that `releaseHoles` has given up. The
+   * other regions are available for blocks of any size.
+   */
   get regionBytes(): number {
-    return this.touchedBytesTotal - this.idleBytes;
+    return this.releasesHoles ? this.blockBytesTotal : this.touchedBytesTotal - this.idleBytes;
   }
 
   /** The bytes allocated in blocks. The rest of `slabBytes` is idle. */
@@ -218,12 +222,24 @@ export class SlabPool {
     for (const [{ slab, bytes }, { length }] of this.fillings) {
       pages.release(slab.buffer, bytes.byteOffset + length, bytes.byteOffset + bytes.length);
     }
-    for (const { slab, region, used } of this.cutRegions) {
-      const byteAt = (page: number): number => region * REGION_BYTES + page * PAGE_BYTES;
-      for (const [first, end] of freeRuns(used)) pages.release(slab.buffer, byteAt(first), byteAt(end));
-    }
+    for (const cut of this.cutRegions) this.releaseFreePages(cut);
     const newest = this.slabs.at(-1);
     if (newest !== undefined) pages.release(newest.buffer, newest.nextRegion * REGION_BYTES, newest.buffer.byteLength);
+  }
+
+  /**
+   * Returns the free pages of cut regions to the operating system, now and whenever a block is freed. A pool that has to
+   * shrink needs this, because blocks cannot move, and a single one would keep its whole region.
+   */
+  releaseHoles(): void {
+    if (this.releasesHoles) return;
+    this.releasesHoles = true;
+    for (const cut of this.cutRegions) this.releaseFreePages(cut);
+  }
+
+  private releaseFreePages({ slab, region, used }: CutRegion): void {
+    const byteAt = (page: number): number => region * REGION_BYTES + page * PAGE_BYTES;
+    for (const [first, end] of freeRuns(used)) this.pages?.release(slab.buffer, byteAt(first), byteAt(end));
   }
 
   private releaseRegion(pages: SlabPages, slab: Slab, region: number): void {
@@ -246,6 +262,7 @@ export class SlabPool {
       assert(cut !== undefined, 'a freed block lies in a region that is cut');
       cut.used.fill(0, block.firstPage, block.firstPage + pages);
       cut.usedPages -= pages;
+      if (this.releasesHoles) this.releaseFreePages(cut);
       if (cut.usedPages > 0) return;
       this.cutRegions = this.cutRegions.filter((each) => each !== cut);
     }

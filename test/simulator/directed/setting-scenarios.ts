@@ -4,6 +4,7 @@ import { minMemoryLimitBytes } from '../../../src/replication/memory-reserve.js'
 import { atLeader } from '../administrator.js';
 import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
 import { A, type Director, type Scenario, setOf } from './director.js';
+import type { RegistryEntry } from '../../../src/cluster/membership/registry.js';
 
 const LEAST_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 /** More than one partition can hold under that limit, most of which is reserved. */
@@ -11,15 +12,20 @@ const EXCESS_BYTES = 900_000;
 const VALUE = 'x'.repeat(12_000);
 
 /** @param revision The number of earlier changes. */
-async function configure(sim: Director, revision: number, maxBytes: number, policy: string): Promise<void> {
-  const entries = [
+async function commit(sim: Director, revision: number, maxBytes: number | '', policy: string): Promise<void> {
+  const entries: RegistryEntry[] = [
     ['config:maxmemory', String(maxBytes)],
     ['config:maxmemory-policy', policy],
-  ] as const;
+    ['config:maxmemory-was-set', 'yes'],
+  ];
   await atLeader(sim.world, async (control) => {
     sim.expect('a change commits', await control.changeRegistry({ revision, changeId: String(revision), entries }));
   });
-  await sim.pass(200);
+}
+
+async function configure(...change: Parameters<typeof commit>): Promise<void> {
+  await commit(...change);
+  await change[0].pass(200);
 }
 
 /** Writes to the partition of A until a write is refused, or `bytes` are written. Returns the keys written. */
@@ -45,35 +51,75 @@ async function countPresent(sim: Director, keys: readonly string[]): Promise<num
   return count;
 }
 
-function lowerWithEviction(maxBytes: number, dataBytes: number, laterWrites: number): (sim: Director) => Promise<void> {
+/** Reads the keys over and over while `steps` run. */
+async function whileReading(sim: Director, keys: readonly string[], steps: () => Promise<void>): Promise<void> {
+  const done = new AbortController();
+  const read = async (): Promise<void> => {
+    for (; !done.signal.aborted; await sim.pass())
+      sim.expect('I48: keys without a TTL stay', await countPresent(sim, keys), keys.length);
+  };
+  await Promise.all([read(), steps().finally(() => done.abort())]);
+}
+
+async function expectWrites(sim: Director, name: string, count: number): Promise<string[]> {
+  const keys = await write(sim, name, count * VALUE.length, true);
+  sim.expect(`I48: writes continue (${name})`, keys.length, count);
+  return keys;
+}
+
+function isWithin(sim: Director, maxBytes: number): boolean {
+  if (sim.world.parameters.mode === 'raft') return true;
+  return sim.world.nodes.every((node) => sim.plane(node).life.memory?.limitBytes === maxBytes);
+}
+
+function lowerWithEviction(maxBytes: number, dataBytes: number): (sim: Director) => Promise<void> {
   return async (sim) => {
     const lasting = await write(sim, 'lasting', 50_000);
     const cached = await write(sim, 'cached', dataBytes, true);
-    await configure(sim, 0, maxBytes, 'volatile-lru');
-    sim.expect(
-      'I48: writes continue',
-      (await write(sim, 'later', laterWrites * VALUE.length, true)).length,
-      laterWrites,
-    );
+    await whileReading(sim, lasting, async () => {
+      await configure(sim, 0, maxBytes, 'volatile-lru');
+      cached.push(...(await expectWrites(sim, 'lowered', 5)));
+      await sim.until('I48: the limit in force reaches the target', () => isWithin(sim, maxBytes));
+      const left = await countPresent(sim, cached);
+      sim.expect(`I48: some keys are evicted, not ${cached.length - left}`, left >= 5 && left < cached.length);
+      await configure(sim, 1, 0, 'volatile-lru');
+      cached.push(...(await expectWrites(sim, 'removed', 20)));
+      sim.expect('I48: nothing is evicted without a limit', await countPresent(sim, cached), left + 20);
+      await configure(sim, 2, maxBytes, 'volatile-lru');
+    });
     await sim.failOver(A);
-    sim.expect('I48: the limit takes effect', (await countPresent(sim, cached)) < cached.length);
     sim.expect('I48: keys without a TTL stay', await countPresent(sim, lasting), lasting.length);
     await sim.ask(sim.primary(A), { type: 'flush' });
   };
 }
 
-export const SETTING_SCENARIOS: Record<string, Scenario> = {
-  'a limit below the data evicts in raft mode': [CALM_RAFT, lowerWithEviction(1024 ** 2, 1024 ** 2, 5)],
-  // The simulator's small segments share pool regions, so a descent frees none. The process test covers that.
-  'a first limit evicts in ecc mode': [calmEcc(), lowerWithEviction(LEAST_BYTES, 100_000, 40)],
-
-  'a node resyncs under a limit below the data': async (sim) => {
+function resyncUnder(maxBytes: number | ''): (sim: Director) => Promise<void> {
+  return async (sim) => {
+    await configure(sim, 0, 0, 'noeviction');
     await write(sim, 'lasting', EXCESS_BYTES);
-    await configure(sim, 0, LEAST_BYTES, 'noeviction');
+    await configure(sim, 1, maxBytes, 'noeviction');
     sim.expect('I48: growth is refused', await write(sim, 'later', 1), []);
     (await sim.failOver(A)).start();
     await sim.until('I48: redundancy returns', () => sim.ecc.map.groups.every(({ inSync }) => inSync.length === 5));
     await sim.ask(sim.primary(A), { type: 'flush' });
+  };
+}
+
+export const SETTING_SCENARIOS: Record<string, Scenario> = {
+  'a limit below the data evicts in raft mode': [CALM_RAFT, lowerWithEviction(1024 ** 2, 1024 ** 2)],
+  'a limit below the data evicts in ecc mode': lowerWithEviction(LEAST_BYTES, EXCESS_BYTES),
+  'a node resyncs under a limit below the data': resyncUnder(LEAST_BYTES),
+  'a node resyncs after a reset to a limit below the data': [
+    { ...calmEcc(), memoryRules: [{ maxBytes: LEAST_BYTES, policy: 'noeviction' }] },
+    resyncUnder(''),
+  ],
+
+  'the limit of a full cluster is raised': async (sim) => {
+    await configure(sim, 0, LEAST_BYTES, 'noeviction');
+    await write(sim, 'lasting', Infinity);
+    await commit(sim, 1, 2 * LEAST_BYTES, 'noeviction');
+    await sim.until('all nodes have the limit', () => isWithin(sim, 2 * LEAST_BYTES));
+    await expectWrites(sim, 'raised', 1);
   },
 
   'the grants of a high limit exceed a lower one': async (sim) => {

@@ -19,6 +19,22 @@ export const SETTING_MUTATIONS = [
     put: '',
   },
   {
+    name: 'descent-counts-holes',
+    breaks: 'I48 d: a descent gains the memory of every freed block',
+    scenario: 'a limit below the data evicts in ecc mode',
+    file: 'src/replication/node-memory.ts',
+    find: 'if (!this.hasSpareMemory(extraBytes)) this.pool.releaseHoles();',
+    put: '',
+  },
+  {
+    name: 'refusal-by-earlier-limit',
+    breaks: 'I48 b: reports from before a change refuse no write',
+    scenario: 'the limit of a full cluster is raised',
+    file: 'src/replication/primary-memory.ts',
+    find: 'this.rulesKnownAtMs = nowMs + RULES_LAG_MS;',
+    put: '',
+  },
+  {
     name: 'volatile-evicts-any-key',
     breaks: 'I48 e: volatile policies evict only keys with a TTL',
     scenario: 'a limit below the data evicts in raft mode',

@@ -24,6 +24,7 @@ class Cache {
   constructor() {
     const isReleasing = (): boolean => this.released > this.releasedBefore;
     this.store.cap.share({
+      policy: 'lru',
       isTight: true,
       isAmple: false,
       mayClean: true,

@@ -101,6 +101,7 @@ it('the only value of a partition is spared once, and does not go round from seg
   let moves: CountingMoves | undefined;
   const store = smallStore({ policy: 'lru', intercept: (partition) => (moves = new CountingMoves(partition)) });
   store.cap.share({
+    policy: 'lru',
     isTight: true,
     isAmple: false,
     mayClean: true,

@@ -107,3 +107,17 @@ test('a store keeps its values when memory is released between its writes', () =
     expect(store.entry.copyOfValue()).toEqual(patterned(300, version));
   }
 });
+
+test('a pool that releases its holes gains the memory of each small block, and keeps the others intact', () => {
+  const pool = new SlabPool({
+    onReserved: () => undefined,
+    release: (slab, start, end) => void new Uint8Array(slab).fill(0, start, end),
+  });
+  const [early, kept, late] = [pool.allocate(4096), pool.allocate(4096), pool.allocate(4096)];
+  for (const { bytes } of [early, kept, late]) bytes.fill(1);
+  pool.free(early);
+  pool.releaseHoles();
+  pool.free(late);
+  expect(pool.regionBytes).toBe(4096);
+  expect([early.bytes.includes(1), kept.bytes.includes(0), late.bytes.includes(1)]).toEqual([false, false, false]);
+});

@@ -201,7 +201,17 @@ export interface Holdable {
 const PAIR_BYTES = 128;
 
 /** @param maxBytes The memory limit. The table takes at most a sixteenth of it in addition. */
-export function nearRules(driftPercent: number, maxBytes: number): NearRules {
-  const pairsLeft = Math.min(LIMITS.maxHeldPairs, Math.floor(maxBytes / 16 / PAIR_BYTES));
-  return { drift: 1 + driftPercent / 100, pairsLeft };
+export function nearRules(driftPercent: number, memory: { readonly maxBytes: number }): NearRules {
+  // The memory limit may change while pairs are held.
+  const mostPairs = (): number => Math.min(LIMITS.maxHeldPairs, Math.floor(memory.maxBytes / 16 / PAIR_BYTES));
+  let pairs = 0;
+  return {
+    drift: 1 + driftPercent / 100,
+    get pairsLeft() {
+      return mostPairs() - pairs;
+    },
+    set pairsLeft(left) {
+      pairs = mostPairs() - left;
+    },
+  };
 }

@@ -30,7 +30,7 @@ export class FakePartition implements LedPartition {
     heardAtMs: -Infinity,
     asked: [] as number[],
     isKnownSince: (sinceMs: number): boolean => this.memory.heardAtMs >= sinceMs,
-    voidGrants: (): void => undefined,
+    onRulesChanged: (): void => undefined,
     ask: (bytes: number): boolean => this.memory.asked.push(bytes) > 0,
   };
   lastIndex = 0;

@@ -100,7 +100,7 @@ export class ServedPartition {
       watch: this.watch,
       holds: new NearHolds({
         partition: 0,
-        rules: nearRules(10, Infinity),
+        rules: nearRules(10, { maxBytes: Infinity }),
         scheduler,
         sureForMs: () => 1_000,
         tagOf: (key) => primary.store.partition.keyTag(key),

@@ -1,6 +1,7 @@
 /**
  * Checks the hard guarantee that no node ever exceeds its memory limit. It inspects a node after each event-loop
- * iteration, and counts the nodes that run short of memory.
+ * iteration, and counts the nodes that run short of memory. After a change at run time, the limit in force may exceed the
+ * configured one, but only by what the node already held, and it then only falls, except in a resync (I48 d).
  */
 import type { NodeMemory } from '../../../../src/replication/node-memory.js';
 import { type FaultCounts, MEMORY_SHORT } from '../../fault-counts.js';
@@ -12,14 +13,18 @@ export class CapChecker {
   private readonly faults: FaultCounts;
   /** Of lives that have been short of memory. */
   private readonly short = new WeakSet<NodeMemory>();
+  /** The limits of each life at its last check. */
+  private readonly last = new WeakMap<NodeMemory, { readonly maxBytes: number; readonly limitBytes: number }>();
 
   constructor(cluster: EccCluster, faults: FaultCounts) {
     this.cluster = cluster;
     this.faults = faults;
   }
 
-  check({ host, memory }: EccLife): void {
-    if (memory?.isLimited !== true) return;
+  check(life: EccLife): void {
+    const { host, memory } = life;
+    if (memory?.rules.ceilingBytes !== undefined) this.checkDescent(life, memory);
+    if (memory === undefined || memory.rules.maxBytes === Infinity) return;
     const { heldBytes, limitBytes } = memory;
     if (memory.rules.ceilingBytes === undefined && limitBytes !== memory.rules.maxBytes) {
       this.cluster.fail('only a limit that was set at run time is a target', `${host} goes by ${limitBytes} bytes`);
@@ -33,6 +38,19 @@ export class CapChecker {
     if (!memory.isShort || this.short.has(memory)) return;
     this.short.add(memory);
     this.faults.add(MEMORY_SHORT);
+  }
+
+  private checkDescent({ host, replicas }: EccLife, memory: NodeMemory): void {
+    const { limitBytes } = memory;
+    const { maxBytes } = memory.rules;
+    const last = this.last.get(memory);
+    this.last.set(memory, { maxBytes, limitBytes });
+    const isChanged = last?.maxBytes !== maxBytes;
+    if (limitBytes <= (isChanged ? maxBytes : last.limitBytes)) return;
+    const mayRise = isChanged || [...replicas.values()].some(({ isInSync }) => !isInSync);
+    // The grants, the reserve and the slack of a valid limit fit within it.
+    if (mayRise && limitBytes <= memory.heldBytes + maxBytes) return;
+    this.cluster.fail('I48: the limit in force falls to its target', `${host} goes by ${limitBytes} for ${maxBytes}`);
   }
 
   /** So that they are kept, and wrong after the next turn if that forgets them too late. Whoever looks at stores makes them be forgotten. */
