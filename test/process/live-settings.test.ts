@@ -57,12 +57,10 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       ]);
       await until('the data fits the limit', async () => {
         await write(20);
-        return (
-          (await cluster.status('n1'))?.nodes.every(
-            ({ capBytes, freeBytes }) => capBytes === lowBytes && freeBytes > 0,
-          ) === true && (await redis.dbsize()) < 0.7 * many
-        );
+        const { nodes = [] } = (await cluster.status('n1')) ?? {};
+        return nodes.filter(({ capBytes, bytes }) => capBytes === lowBytes && bytes <= lowBytes).length === 3;
       });
+      expect(await redis.dbsize()).toBeLessThan(0.7 * many);
       expect(await redis.dbsize()).toBeGreaterThan(many / 5);
       expect(await cli('config', 'maxmemory', '128mb')).toContain('128.0 MiB (set for the cluster)');
       await write(many);
@@ -77,7 +75,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await redis.config('SET', 'slowlog-log-slower-than', '0');
     await other.ask('STRLEN', 'logged');
     expect(await other.ask('SLOWLOG', 'GET', '1')).toContain('logged');
-    await redis.config('SET', 'slowlog-log-slower-than', '-1');
+    await cli('config', 'slowlog-log-slower-than', '-1');
     await other.ask('SLOWLOG', 'RESET');
     expect(await other.ask('SLOWLOG', 'LEN')).toBe(':0\r\n');
     other.close();
@@ -100,7 +98,9 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   test('the settings and all keys outlive a restart of all nodes whose flags would evict', async () => {
-    await cli('config', 'maxmemory-policy', 'noeviction');
+    await cli('config', 'maxmemory-policy', '--reset');
+    // The node has this value already, and the last one given counts.
+    await redis.call('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru', 'maxmemory-policy', 'noeviction');
     const keys = await redis.dbsize();
     redis.disconnect();
     await cli('stop');
@@ -117,5 +117,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await expect(write(many)).rejects.toThrow(/^OOM/);
     expect(await redis.mget(LASTING)).toEqual(LASTING);
     expect(await redis.del(LASTING)).toBe(LASTING.length);
+    await redis.config('SET', 'maxmemory', '0');
+    await write(20);
   });
 });

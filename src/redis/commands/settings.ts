@@ -50,6 +50,7 @@ export async function changeSetting({ node, authContext }: RedisClient, args: re
   const fixed = others.find(([name, text]) => now[name] !== text && !waivesDurability(name, text));
   if (!isOfKeyEvents && fixed !== undefined) {
     const [name] = fixed;
+    if (name === KEY_EVENTS) throw new CommandError(`ERR CONFIG SET failed - '${name}' must be set on its own`);
     const advice = name === 'appendonly' ? 'use dcache cluster persist' : 'restart the node with other flags';
     throw new CommandError(`ERR CONFIG SET failed - '${name.slice(0, 128)}' cannot be changed at run time; ${advice}`);
   }
@@ -65,13 +66,14 @@ async function changeAll(
   changes: readonly (readonly [name: string, text: string])[],
 ): Promise<Refusal | undefined> {
   const live: Record<string, string> = {};
-  for (const [name, given] of changes) {
+  for (const [name, given] of new Map(changes)) {
     if (!isLiveSetting(name)) continue;
     // Redis has its own units: 1m is a million bytes.
     const text = name === 'maxmemory' ? String(numberIn(given)) : given;
-    // A program that only makes sure of a value must not override the flags for good.
-    if (text === settings.values[name] && settings.overrides[name] === undefined) continue;
     const problem = settings.problemOf(name, text);
+    // Earlier releases grant the current value. It is still committed if possible, as other nodes' flags may differ.
+    const mayCommit = problem === undefined && service.features.liveSettings;
+    if (text === settings.values[name] && !mayCommit) continue;
     if (problem !== undefined) return { name, problem };
     live[name] = text;
   }

@@ -25,10 +25,10 @@ export function findCommand(
   client: RedisClient,
   { name, args, excessBytes }: RedisRequest,
 ): Command | CommandError | undefined {
+  client.askedAtMs = performance.now();
   const command = commands.get(name);
   if (command === undefined) return new CommandError(unknownCommand(client, args));
   client.lastCommand = name;
-  client.askedAtMs = performance.now();
   if (excessBytes > 0) {
     const limits = `at most ${LIMITS.maxRedisRequestBytes} are allowed, and ${LIMITS.maxValueBytes} for a value`;
     return new CommandError(`ERR the request has ${excessBytes} bytes, ${limits}; nothing was changed`);

@@ -7,7 +7,7 @@ const SWEEP_MS = 500;
 /** Returns the function that stops it. */
 export function closeIdleConnections(settings: LiveSettings, connections: ReadonlySet<RedisConnection>): () => void {
   /** When a sweep last found each connection active, and how much of a request it had received by then. */
-  const active = new WeakMap<RedisConnection, { readonly atMs: number; readonly inputBytes: number }>();
+  let active = new WeakMap<RedisConnection, { readonly atMs: number; readonly inputBytes: number }>();
   let timer: NodeJS.Timeout | undefined;
 
   function sweep(timeoutMs: number): void {
@@ -28,7 +28,9 @@ export function closeIdleConnections(settings: LiveSettings, connections: Readon
   function schedule(): void {
     const timeoutMs = Number(settings.values.timeout) * 1000;
     clearInterval(timer);
-    if (timeoutMs > 0) timer = setInterval(sweep, SWEEP_MS, timeoutMs).unref();
+    // Without sweeps, the records would miss the time for which a client is blocked.
+    if (timeoutMs === 0) active = new WeakMap();
+    else timer = setInterval(sweep, SWEEP_MS, timeoutMs).unref();
   }
 
   schedule();
