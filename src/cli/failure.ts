@@ -5,7 +5,7 @@ import { Errors } from '@oclif/core';
 import { stripVTControlCharacters } from 'node:util';
 import { asDcacheError, DcacheError, EXIT_OK, EXIT_USAGE } from '../base/errors.js';
 import { reaching } from './hints/connection-hints.js';
-import { DataOmitted } from './redis-source/left-out.js';
+import { DataOmitted } from '../base/left-out.js';
 import { standardWriter } from '../system/line-writer.js';
 
 const UNREAD_LOG_MS = 3_000;

@@ -65,7 +65,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   test('a partial copy is skipped and named, but a value that SWAPDB has moved aside is saved', async () => {
     for (const key of [keyBeside(Buffer.from('copy')), keyBeside(Buffer.from('spare'), SWAP_LABEL)])
       await redis.multi().sadd(key, 'a').expire(key, 600).exec();
-    expect(await backUp('temporary.rdb')).toMatchObject({ keys: 1, warnings: { unfinished: { count: 1 } } });
+    expect(await backUp('temporary.rdb')).toMatchObject({ keys: 1, omissions: [{ kind: 'leftover', count: 1 }] });
     await redis.flushall();
   });
 
@@ -124,7 +124,12 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     }
 
     test('Redis 7 loads the file', async () => {
-      const warnings = { fieldExpiry: { names: ['ttls'] }, activeTimes: { names: ['stream'] } };
+      const only = (kind: string, key: string): object => ({
+        kind,
+        count: 1,
+        named: [expect.objectContaining({ key })],
+      });
+      const omissions: unknown = expect.arrayContaining([only('field-expiry', 'ttls'), only('metadata', 'stream')]);
       expect(await commandHere(['backup', 'all.rdb', '-e', endpoints()], { cwd: cluster.folder })).toMatchObject({
         exitCode: 6,
       });
@@ -132,7 +137,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
         keys: 27,
         libraries: 1,
         moment: 'cluster',
-        warnings,
+        omissions,
       });
       expect(await loaded('all.rdb', contentsOf)).toEqual(contents);
     });
@@ -149,7 +154,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       valkey9: NEWER_SERVERS.valkey,
     })) {
       test.runIf(program !== undefined && shape.mode === 'ecc')(`the format ${format} has field TTLs`, async () => {
-        expect(await backUp('newer.rdb', '--rdb-format', format)).toHaveProperty('warnings', {});
+        expect(await backUp('newer.rdb', '--rdb-format', format)).not.toHaveProperty('omissions');
         const read = async (server: Redis): Promise<unknown> => [
           await contentsOf(server),
           await server.call('HPEXPIRETIME', 'ttls', 'FIELDS', 3, 'field0', 'field1', 'large'),

@@ -1,9 +1,8 @@
 import { allowFlag } from '../flags/allow-flag.js';
-import { LeftOut } from '../redis-source/left-out.js';
+import { LeftOut } from '../../base/left-out.js';
 import { Args, Flags } from '@oclif/core';
 import { presentBytes } from '../../base/amounts.js';
 import { DcacheError } from '../../base/errors.js';
-import { Remarks } from '../../redis/backup/remarks.js';
 import { RDB_FORMATS, writeRdb } from '../../redis/dump/write-rdb.js';
 import { openCapture } from '../backup/open-capture.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
@@ -61,21 +60,18 @@ export default class Backup extends BaseCommand {
       if (file.isStdout && process.stdout.isTTY)
         throw new DcacheError('INVALID_ARGUMENT', 'a backup is binary; redirect stdout, or specify a file');
       const progress = await startProgress(2 * HALF, !this.jsonEnabled());
-      const remarks = new Remarks();
-      let bytes = 0;
+      const leftOut = new LeftOut();
+      let [bytes, keys] = [0, 0];
       let capture;
       try {
         capture = await openCapture(flags, {
           tempDir: flags['temp-dir'] ?? file.temporaryFolder,
           onProgress: (done, total) => progress.update((HALF * done) / total, `${presentBytes(done)} read`),
         });
-        for await (const chunk of writeRdb(capture, format, remarks)) {
+        for await (const chunk of writeRdb(capture, format, leftOut, () => keys++)) {
           file.write(chunk);
           bytes += chunk.length;
-          progress.update(
-            HALF + (HALF * remarks.keys) / Math.max(1, capture.keyCount),
-            `${presentBytes(bytes)} written`,
-          );
+          progress.update(HALF + (HALF * keys) / Math.max(1, capture.keyCount), `${presentBytes(bytes)} written`);
         }
       } finally {
         progress.stop();
@@ -84,13 +80,13 @@ export default class Backup extends BaseCommand {
       file.commit();
 
       const { moment, atMs, libraries, groupsWithLoss } = capture;
-      const { keys } = remarks;
       const written = `${keys} ${keys === 1 ? 'key' : 'keys'} (${presentBytes(bytes)}) written`;
       const when = `${MOMENTS[moment]}, ${new Date(atMs).toISOString()}`;
       if (file.isStdout) this.logToStderr(`${written}: ${when}`);
       else this.log(`${written} to ${args.file}: ${when}`);
-      for (const warning of remarks.warnings(groupsWithLoss)) this.logToStderr(`warning: ${warning}`);
-      const warnings = Object.fromEntries(remarks.byKind);
+      for (const line of leftOut.lines()) this.logToStderr(line);
+      if (groupsWithLoss.length > 0)
+        this.logToStderr(`warning: groups that lost data before this backup: ${groupsWithLoss.join(', ')}`);
       const result = {
         file: args.file,
         format,
@@ -99,13 +95,10 @@ export default class Backup extends BaseCommand {
         bytes,
         moment,
         atMs,
-        warnings,
+        ...leftOut.toJSON(),
         groupsWithLoss,
       };
-      // The other remarks are about data that the file has, or that no client can read.
-      const leftOut = new LeftOut();
-      if (remarks.byKind.has('activeTimes')) leftOut.mark('metadata', false);
-      leftOut.check(flags.allow, false, result);
+      leftOut.check(flags.allow, true, result);
       return result;
     } finally {
       file.close();

@@ -11,7 +11,7 @@ import { clearRedis, copyToRedis } from '../migrate/to-redis.js';
 import { verdictLines, Verifier } from '../migrate/verify.js';
 import { type Progress, startProgress } from '../output/progress.js';
 import { isUrl, parseRedisAddress, REDIS_ADDRESS_FORM } from '../redis-source/address.js';
-import { counted, LeftOut } from '../redis-source/left-out.js';
+import { counted, LeftOut } from '../../base/left-out.js';
 import { RedisSource } from '../redis-source/redis-source.js';
 import { fetchReport } from '../report-source.js';
 
@@ -144,10 +144,10 @@ export default class Migrate extends BaseCommand {
     }
   }
 
-  private finish(summary: string, result: object, leftOut: LeftOut, { allow }: MigrateFlags): object {
+  private finish(summary: string, result: object, leftOut: LeftOut, { allow, to }: MigrateFlags): object {
     this.log(summary);
     for (const line of leftOut.lines()) this.logToStderr(line);
-    leftOut.check(allow, false, result);
+    leftOut.check(allow, to !== undefined, result);
     return { ...result, ...leftOut.toJSON() };
   }
 

@@ -3,7 +3,7 @@ import { DcacheError } from '../../base/errors.js';
 import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { isUrl } from '../redis-source/address.js';
-import { counted, LeftOut } from '../redis-source/left-out.js';
+import { counted, LeftOut } from '../../base/left-out.js';
 import { openInput } from '../restore/redis-files.js';
 import { restoreFiles } from '../restore/restore-files.js';
 

@@ -6,7 +6,7 @@ import { exitBySignal, handleStopSignals } from '../../system/stop-signals.js';
 import { type Connection, withClient } from '../base-command.js';
 import { startProgress } from '../output/progress.js';
 import { setRecords } from '../records/set-records.js';
-import type { LeftOut } from '../redis-source/left-out.js';
+import type { LeftOut } from '../../base/left-out.js';
 import type { RedisSource } from '../redis-source/redis-source.js';
 import { loadLibraries, prepareTarget, type TargetMode } from '../restore/load-rdb.js';
 import { ResyncNeeded } from './replica-link.js';

@@ -2,7 +2,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { COLLECTIONS } from '../../store/collection.js';
 import type { Question, RedisConnection } from '../redis-source/connection.js';
-import type { LeftOut } from '../redis-source/left-out.js';
+import type { LeftOut } from '../../base/left-out.js';
 import { replyProblem } from '../redis-source/problems.js';
 import type { SourceKey } from './replayer.js';
 import { ResyncNeeded } from './replica-link.js';

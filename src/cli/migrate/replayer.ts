@@ -10,7 +10,7 @@ import { keysAmong } from '../../redis/exec/key-arguments.js';
 import { DATABASES } from '../../store/databases.js';
 import type { Connection } from '../base-command.js';
 import type { Question } from '../redis-source/connection.js';
-import type { LeftOut } from '../redis-source/left-out.js';
+import type { LeftOut } from '../../base/left-out.js';
 import { type MapExpiry, rewriteExpiry, wordAt } from './rewrite-expiry.js';
 import { SuspendedExpiry } from './suspended-expiry.js';
 import { isTransient, Target } from './target.js';

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DcacheError } from '../../base/errors.js';
 import type { Connection } from '../base-command.js';
 import { nameOf, type RedisAddress } from '../redis-source/address.js';
-import { LeftOut } from '../redis-source/left-out.js';
+import { LeftOut } from '../../base/left-out.js';
 import { type Shard, slotLayoutOf, type Topology } from '../redis-source/topology.js';
 import { loadRdb } from '../restore/load-rdb.js';
 import { ReplicaLink, ResyncNeeded } from './replica-link.js';

@@ -5,7 +5,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { DATABASES } from '../../store/databases.js';
 import type { Question } from '../redis-source/connection.js';
-import type { LeftOut } from '../redis-source/left-out.js';
+import type { LeftOut } from '../../base/left-out.js';
 import type { MapExpiry } from './rewrite-expiry.js';
 import type { Target } from './target.js';
 

@@ -6,7 +6,7 @@ import type { Capture, CapturedKey, RdbFormat } from '../../redis/dump/write-rdb
 import { needsActiveTimes } from '../../redis/dump/write-streams.js';
 import type { Progress } from '../output/progress.js';
 import type { Question, RedisConnection } from '../redis-source/connection.js';
-import type { LeftOut } from '../redis-source/left-out.js';
+import type { LeftOut } from '../../base/left-out.js';
 import type { Primaries } from '../redis-source/primaries.js';
 
 const BATCH_KEYS = 2_000;
@@ -42,7 +42,7 @@ export async function copyToRedis(
   const format = formatFor(await redis.connectionFor().info('server'));
   const batch: Restore[] = [];
   let [bytes, written] = [0, 0];
-  for await (const captured of capture.keys()) {
+  for await (const captured of capture.keys(leftOut)) {
     if (only !== undefined && captured.database !== 0) continue;
     const key = Buffer.from(captured.name);
     const payload = payloadOf(captured, format);

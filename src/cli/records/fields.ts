@@ -4,7 +4,7 @@
 import { presentValue } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Field } from '../../store/hashes/fields.js';
-import type { Omission } from '../redis-source/left-out.js';
+import type { Omission } from '../../base/left-out.js';
 
 /** The file formats that can be specified. */
 export const FORMATS = ['jsonl', 'csv', 'yaml', 'env', 'properties'] as const;

@@ -1,6 +1,6 @@
 /** Interprets the JSON objects of a file as dcache records, as records of other tools, or as plain key-value maps. */
 import { quoted } from '../../base/shell-words.js';
-import { LeftOut } from '../redis-source/left-out.js';
+import { LeftOut } from '../../base/left-out.js';
 import { locate, malformed, NoText, type Tell } from './fields.js';
 import { quoting } from './json-source.js';
 import { type KvRecord, recordOf, recordOfJson } from './record.js';

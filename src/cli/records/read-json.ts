@@ -1,6 +1,6 @@
 /** Finds the objects in JSON text, whether one per line, in an array or spanning several lines. */
 import { type DcacheError, reasonOf } from '../../base/errors.js';
-import { LeftOut } from '../redis-source/left-out.js';
+import { LeftOut } from '../../base/left-out.js';
 import { locate, malformed, RecordProblem, type Tell } from './fields.js';
 import { refuseForeignText } from './foreign-files.js';
 import { isOfRdbTools, type Json, type JsonObject, recordsOf, recordsOfDatabase } from './json-records.js';

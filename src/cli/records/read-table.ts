@@ -1,6 +1,6 @@
 /** Reads records from the rows of a table. */
 import type { Field } from '../../store/hashes/fields.js';
-import type { Omission } from '../redis-source/left-out.js';
+import type { Omission } from '../../base/left-out.js';
 import { CsvReader, type Row } from './csv-reader.js';
 import { drawnRows } from './drawn-table.js';
 import { locate, RecordProblem, type Tell } from './fields.js';

@@ -9,7 +9,7 @@ import { decodeDump, DumpError } from '../../redis/dump/dump-format.js';
 import { type Collection, COLLECTIONS } from '../../store/collection.js';
 import { type Field, fieldBytes } from '../../store/hashes/fields.js';
 import type { Question, RedisConnection } from './connection.js';
-import type { LeftOut } from './left-out.js';
+import type { LeftOut } from '../../base/left-out.js';
 import { scanKeys } from './primaries.js';
 import { replyProblem } from './problems.js';
 

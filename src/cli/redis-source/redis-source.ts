@@ -7,7 +7,7 @@ import { LIMITS } from '../../base/limits.js';
 import { DATABASES, keyIn, markOf } from '../../store/databases.js';
 import type { KvRecord, RecordBatch } from '../records/record.js';
 import type { RedisAddress } from './address.js';
-import { LeftOut } from './left-out.js';
+import { LeftOut } from '../../base/left-out.js';
 import { type Keyspace, Primaries } from './primaries.js';
 import { readStrings, type RedisString } from './read-strings.js';
 import { type SentinelOptions, Topology } from './topology.js';

@@ -14,7 +14,7 @@ import type { MapExpiry } from '../migrate/rewrite-expiry.js';
 import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
 import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
 import { setRecords } from '../records/set-records.js';
-import { counted, type LeftOut } from '../redis-source/left-out.js';
+import { counted, type LeftOut } from '../../base/left-out.js';
 import { fetchReport } from '../report-source.js';
 
 export interface LoadOptions {

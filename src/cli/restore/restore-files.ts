@@ -15,7 +15,7 @@ import { keysOf, Replayer } from '../migrate/replayer.js';
 import { wordAt } from '../migrate/rewrite-expiry.js';
 import { SILENT, startProgress, type Progress } from '../output/progress.js';
 import { isTransient, RecordWriter } from '../records/record-writer.js';
-import { LeftOut, type Omission } from '../redis-source/left-out.js';
+import { LeftOut, type Omission } from '../../base/left-out.js';
 import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
 import { type Input, isAof, sizeOf, visitFiles, type Visitor } from './redis-files.js';
 

@@ -6,7 +6,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import { hasCode, syncFolder } from '../../disk/folders.js';
 import { requireSpace } from '../../disk/spool-file.js';
 import { type Backups, DUMP_FILE, type SaveStatus } from '../../redis/backup/backups.js';
-import { Remarks } from '../../redis/backup/remarks.js';
+import { LeftOut } from '../../base/left-out.js';
 import { writeRdb } from '../../redis/dump/write-rdb.js';
 import { takeCapture, type TakeCaptureDeps } from './take-capture.js';
 
@@ -59,16 +59,19 @@ export class NodeBackups implements Backups {
       onProgress: check,
     });
     try {
-      let remarks = new Remarks();
+      let [leftOut, keys] = [new LeftOut(), 0];
       await use(async function* () {
-        remarks = new Remarks();
-        for await (const chunk of writeRdb(capture, 'redis7', remarks)) {
+        [leftOut, keys] = [new LeftOut(), 0];
+        for await (const chunk of writeRdb(capture, 'redis7', leftOut, () => keys++)) {
           check();
           yield chunk;
         }
       });
-      logger.info({ keys: remarks.keys, moment: capture.moment }, 'a backup is complete');
-      for (const warning of remarks.warnings(capture.groupsWithLoss)) logger.warn({}, warning);
+      logger.info({ keys, moment: capture.moment }, 'a backup is complete');
+      for (const line of leftOut.lines()) logger.warn({}, line);
+      const { groupsWithLoss } = capture;
+      if (groupsWithLoss.length > 0)
+        logger.warn({}, `groups that lost data before this backup: ${groupsWithLoss.join(', ')}`);
     } finally {
       await capture.close();
     }

@@ -3,7 +3,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { ValuePacker } from '../../compression/value-packer.js';
 import type { Collected, Spool } from '../../service/collect-capture.js';
 import { isUnfinished } from '../../service/whole-collections.js';
-import { databaseOf, nameOf } from '../../store/databases.js';
+import { databaseOf, nameOf, shownName } from '../../store/databases.js';
 import { seedOfCluster, SipKeyHash } from '../../store/index/key-hash.js';
 import { type SegmentLayout, STANDARD_LAYOUT } from '../../store/segments/layout.js';
 import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } from '../../store/segments/record.js';
@@ -12,7 +12,7 @@ import { RdbWriter } from '../dump/rdb-writer.js';
 import type { CapturedKey, RdbFormat, RdbSource } from '../dump/write-rdb.js';
 import { ENCODINGS, type ValueSource, writeValue } from '../dump/write-values.js';
 import { libraryCodesIn } from '../functions/library.js';
-import { Remarks } from './remarks.js';
+import { LeftOut } from '../../base/left-out.js';
 import { isComplete, largeString, SpooledCollection } from './spooled-values.js';
 
 export class SpooledCapture implements RdbSource {
@@ -39,18 +39,18 @@ export class SpooledCapture implements RdbSource {
     this.packer.take(collected.dictionaries, 0);
   }
 
-  async *keys(remarks = new Remarks()): AsyncGenerator<CapturedKey> {
-    for await (const batch of this.batches(remarks)) for (const key of batch) if (key !== undefined) yield key;
+  async *keys(leftOut = new LeftOut()): AsyncGenerator<CapturedKey> {
+    for await (const batch of this.batches(leftOut)) for (const key of batch) if (key !== undefined) yield key;
   }
 
-  async *batches(remarks: Remarks): AsyncGenerator<Iterable<CapturedKey | undefined>> {
+  async *batches(leftOut: LeftOut): AsyncGenerator<Iterable<CapturedKey | undefined>> {
     const { collected, spool, layout } = this;
     const hash = new SipKeyHash(seedOfCluster(collected.plan.clusterId));
     for (const cut of collected.partitions) {
       const partition = new SpooledPartition(cut, { hash, layout, spool });
       for (const [number, segment] of cut.segments)
         if (segment.hasNumbered) partition.indexSegment(number, await this.read(segment));
-      for (const segment of cut.segments.values()) yield this.keysIn(partition, await this.read(segment), remarks);
+      for (const segment of cut.segments.values()) yield this.keysIn(partition, await this.read(segment), leftOut);
     }
   }
 
@@ -67,7 +67,7 @@ export class SpooledCapture implements RdbSource {
   private *keysIn(
     partition: SpooledPartition,
     records: LiveRecords,
-    remarks: Remarks,
+    leftOut: LeftOut,
   ): Generator<CapturedKey | undefined, void, undefined> {
     const { cut } = partition;
     const { record } = records;
@@ -77,8 +77,10 @@ export class SpooledCapture implements RdbSource {
       const expiresAtMs = record.expiresAtMs === 0 ? null : record.expiresAtMs - cut.clockOffsetMs;
       const value = this.valueOf(partition, record);
       const isCollection = value instanceof SpooledCollection;
-      if (isCollection && expiresAtMs !== null && isUnfinished(toLatin1(key))) remarks.add('unfinished', key);
-      else if (isHead(record.kind) && !(yield* isComplete(partition, record))) remarks.add('incomplete', key);
+      if (isCollection && expiresAtMs !== null && isUnfinished(toLatin1(key)))
+        leftOut.addTolerated('leftover', shownName(key), 'it is a temporary key of an unfinished command');
+      else if (isHead(record.kind) && !(yield* isComplete(partition, record)))
+        leftOut.addTolerated('leftover', shownName(key), 'it is partly evicted or lost, and counts as missing');
       else if (!isCollection || !value.hasExpiringFields || value.fields().next().done !== true)
         yield new SpooledKey(key, expiresAtMs, value);
     }

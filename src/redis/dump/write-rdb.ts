@@ -9,8 +9,8 @@
  */
 import { fromLatin1 } from '../../base/bytes.js';
 import type { Paced } from '../../base/paced.js';
-import { keyIn } from '../../store/databases.js';
-import { Remarks } from '../backup/remarks.js';
+import { keyIn, shownName } from '../../store/databases.js';
+import { LeftOut } from '../../base/left-out.js';
 import { Pace } from '../exec/pacing.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
@@ -40,8 +40,8 @@ export interface Capture {
   readonly keyCount: number;
   /** The sources of the function libraries, in Latin-1. */
   readonly libraries: readonly string[];
-  /** @param remarks Receives the keys that are skipped. */
-  keys(remarks?: Remarks): AsyncIterable<CapturedKey>;
+  /** @param leftOut Receives the keys that are skipped. */
+  keys(leftOut?: LeftOut): AsyncIterable<CapturedKey>;
   close(): Promise<void>;
 }
 
@@ -49,7 +49,7 @@ export interface RdbSource extends Capture {
   /** The time of the last cut, in ms since 1970. */
   readonly atMs: number;
   /** Works like `keys`, without a promise for each key. Undefined marks a pause. */
-  batches(remarks: Remarks): AsyncIterable<Iterable<CapturedKey | undefined>>;
+  batches(leftOut: LeftOut): AsyncIterable<Iterable<CapturedKey | undefined>>;
 }
 
 const MAGIC: Readonly<Record<RdbFormat, string>> = {
@@ -63,7 +63,8 @@ const CHUNK_BYTES = 128 * 1024;
 export async function* writeRdb(
   capture: RdbSource,
   format: RdbFormat,
-  remarks = new Remarks(),
+  leftOut = new LeftOut(),
+  onKey: () => unknown = () => undefined,
 ): AsyncGenerator<Uint8Array> {
   const out = new RdbWriter().raw(fromLatin1(MAGIC[format]));
   writeAux(out, 'ctime', fromLatin1(String(Math.floor(capture.atMs / 1000))));
@@ -71,8 +72,8 @@ export async function* writeRdb(
   for (const code of capture.libraries) out.uint8(LIBRARY_OPCODE).string(fromLatin1(code));
   const checksum = new Crc64();
   const pace = new Pace();
-  for await (const batch of capture.batches(remarks)) {
-    for (const _ of writeKeys(out, batch, format, remarks)) {
+  for await (const batch of capture.batches(leftOut)) {
+    for (const _ of writeKeys(out, batch, format, leftOut, onKey)) {
       if (out.length >= CHUNK_BYTES) {
         checksum.add(out.written());
         yield out.written();
@@ -89,7 +90,8 @@ function* writeKeys(
   out: RdbWriter,
   keys: Iterable<CapturedKey | undefined>,
   format: RdbFormat,
-  remarks: Remarks,
+  leftOut: LeftOut,
+  onKey: () => unknown,
 ): Paced<void> {
   let selected: number | undefined;
   for (const key of keys) {
@@ -102,16 +104,22 @@ function* writeKeys(
     const isSmall = value instanceof Uint8Array;
     if (!isSmall && format === 'redis7') {
       if (value.of === 'hash' && value.count === undefined && (yield* writeFieldExpiry(out, value)))
-        remarks.add('fieldExpiry', keyIn(database, name));
+        leftOut.addTolerated('field-expiry', shown(key), 'only dcache restores its field TTLs (see --rdb-format)');
       if (value.of === 'stream' && value.byName !== undefined && (yield* needsActiveTimes(value.byName)))
-        remarks.add('activeTimes', keyIn(database, name));
+        leftOut.add(
+          'metadata',
+          shown(key),
+          "its consumers' `inactive` time is saved as their `idle` time (see --rdb-format)",
+        );
     }
     if (expiresAtMs !== null) out.uint8(OPCODE.expiryMs).time(expiresAtMs);
     yield* writeValue(out, value, ENCODINGS[format], name);
-    remarks.keys++;
+    onKey();
     if (out.isPauseDue(name.length + (isSmall ? value.length : 0))) yield;
   }
 }
+
+const shown = ({ database, name }: CapturedKey): Uint8Array => shownName(keyIn(database, name));
 
 /** Returns whether any field has a TTL. */
 function* writeFieldExpiry(out: RdbWriter, hash: CollectionSource): Paced<boolean> {

@@ -13,7 +13,7 @@ import { formatByName, readBatches } from '../../records/read-records.js';
 import { FORMATS, type RecordFormat, type Tell } from '../../records/fields.js';
 import { setRecords } from '../../records/set-records.js';
 import { isUrl, parseRedisAddress, type RedisAddress } from '../../redis-source/address.js';
-import { counted, LeftOut } from '../../redis-source/left-out.js';
+import { counted, LeftOut } from '../../../base/left-out.js';
 import { RedisSource } from '../../redis-source/redis-source.js';
 import { fetchReport } from '../../report-source.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../restore/redis-files.js';

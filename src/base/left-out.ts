@@ -1,6 +1,6 @@
 /** Counts what an import or export leaves out or changes, names the first few cases, and decides the exit code. */
-import { presentKey, presentLine } from '../../base/bytes.js';
-import { DcacheError } from '../../base/errors.js';
+import { presentKey, presentLine } from './bytes.js';
+import { DcacheError } from './errors.js';
 
 export const OMISSIONS = [
   'type',
@@ -11,6 +11,7 @@ export const OMISSIONS = [
   'function',
   'command',
   'truncation',
+  'leftover',
 ] as const;
 export type Omission = (typeof OMISSIONS)[number];
 
@@ -63,7 +64,7 @@ export class LeftOut {
   }
 
   /** @param name The key, command, library or file. It is copied. */
-  add(kind: Omission, name: Buffer, reason: string): void {
+  add(kind: Omission, name: Uint8Array, reason: string): void {
     this.mark(kind, false);
     const tally = this.tallyOf(kind);
     tally.count++;
@@ -71,7 +72,7 @@ export class LeftOut {
   }
 
   /** Works like `add`, for an omission that a lenient check tolerates. */
-  addTolerated(kind: Omission, name: Buffer, reason: string): void {
+  addTolerated(kind: Omission, name: Uint8Array, reason: string): void {
     const isTolerated = this.kinds.get(kind) ?? true;
     this.add(kind, name, reason);
     this.kinds.set(kind, isTolerated);
@@ -96,7 +97,8 @@ export class LeftOut {
 
   /**
    * Throws DATA_OMITTED if a kind has occurred that is not allowed. The caller prints `lines` first.
-   * @param isLenient Tolerates the omissions with which `kv load` of release 0.3.0 was documented to succeed.
+   * @param isLenient Tolerates the omissions with which `kv load` of release 0.3.0 was documented to succeed, and
+   * those of an export that lose nothing that dcache could restore.
    * @param result The command's result, for --json.
    */
   check(allowed: readonly Omission[], isLenient = false, result: object = {}): void {
