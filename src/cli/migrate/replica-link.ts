@@ -7,7 +7,8 @@ import { Backoff } from '../../net/backoff.js';
 import type { RedisAddress } from '../redis-source/address.js';
 import { DiskQueue } from './disk-queue.js';
 import { ReplicaSocket, type ReplicationPoint } from './replica-socket.js';
-import { isTransient, RETRY_PAUSES } from './target.js';
+import { RETRY_PAUSES } from '../retries.js';
+import { isTransient } from './target.js';
 
 const ACKNOWLEDGE_MS = 500;
 

@@ -1,19 +1,17 @@
 /** Connects to the Redis port of any node of the cluster, and to another one when that node fails. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { parseAddress } from '../../base/address.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
-import { Backoff } from '../../net/backoff.js';
 import { isClusterFailureText } from '../../redis/resp/error-replies.js';
 import { tlsOptions } from '../../security/client-dialer.js';
 import { type Connection, parseDuration } from '../base-command.js';
 import { credentialsOf } from '../flags/credentials.js';
 import { type Question, RedisConnection } from '../redis-source/connection.js';
 import { reportSource, type ReportSource } from '../report-source.js';
+import { Retries } from '../retries.js';
 import { type Serial, serial } from './serial.js';
 
 /** How long the cluster may be unavailable, which covers a failover. */
 const PATIENCE_MS = 60_000;
-export const RETRY_PAUSES = { firstPauseMs: 100, longestPauseMs: 2_000 } as const;
 
 /** Returns whether a reply reports a failure of the cluster, rather than a problem with the command. */
 export function isTransient(reply: unknown): reply is Error {
@@ -107,13 +105,7 @@ export class Target {
   }
 }
 
-async function retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  const backoff = new Backoff(RETRY_PAUSES);
-  for (const deadlineMs = performance.now() + PATIENCE_MS; ; await sleep(backoff.next())) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (!isTransient(error) || performance.now() > deadlineMs) throw error;
-    }
-  }
+/** Calls share no progress, because a new connection says nothing about whether its commands will succeed. */
+function retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  return new Retries(PATIENCE_MS, isTransient).run(attempt);
 }

@@ -15,12 +15,11 @@ import type { Collection } from '../../store/collection.js';
 import { shownName } from '../../store/databases.js';
 import { type Field, hasExpiry } from '../../store/hashes/fields.js';
 import { ALWAYS, FOREVER, type Lifetime } from '../../store/requests.js';
-import { pause } from '../../system/pause.js';
+import { Retries } from '../retries.js';
 import type { KvRecord } from './record.js';
 
 /** An import fails when no write has succeeded for this many request timeouts. */
 const TIMEOUTS_WITHOUT_PROGRESS = 6;
-const RETRY_PAUSE_MS = 250;
 
 /** Returns whether a failover can cause this error. */
 export function isTransient(error: unknown): error is DcacheError {
@@ -30,15 +29,18 @@ export function isTransient(error: unknown): error is DcacheError {
 
 export class RecordWriter {
   private readonly ask: Ask;
-  private readonly timeoutMs: number;
+  private readonly retries: Retries;
   private readonly ttlMs: number | undefined;
-  private hasSucceeded = false;
-  /** The time of the first failure since the last record was written. */
-  private failingSinceMs: number | undefined;
 
   /** @param ttlMs The TTL for records that have none of their own. */
   constructor(client: DcacheClient<Buffer>, ttlMs?: number) {
-    ({ ask: this.ask, timeoutMs: this.timeoutMs } = requestsOf(client));
+    const { ask, timeoutMs } = requestsOf(client);
+    this.ask = ask;
+    // A cluster that is down from the start is reported at once.
+    this.retries = new Retries(
+      TIMEOUTS_WITHOUT_PROGRESS * timeoutMs,
+      (error, hasSucceeded) => isTransient(error) && (hasSucceeded || error.outcome !== 'not-done'),
+    );
     this.ttlMs = ttlMs;
   }
 
@@ -49,23 +51,16 @@ export class RecordWriter {
     const fields = record.fields?.filter(({ expiresAtMs = Infinity }) => expiresAtMs > nowMs);
     if (endsAtMs <= nowMs || fields?.length === 0) return false;
     const lifetime = this.lifetimeOf(record);
-    await this.retrying<unknown>(() =>
+    await this.retries.run<unknown>(() =>
       fields === undefined
         ? this.ask({ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false })
         : this.writeCollection(key, of, fields, lifetime),
     );
-    this.onProgress();
     return true;
   }
 
   async delete(key: Uint8Array): Promise<void> {
-    await this.retrying(() => this.ask({ type: 'delete', key, condition: ALWAYS }));
-    this.onProgress();
-  }
-
-  private onProgress(): void {
-    this.hasSucceeded = true;
-    this.failingSinceMs = undefined;
+    await this.retries.run(() => this.ask({ type: 'delete', key, condition: ALWAYS }));
   }
 
   private lifetimeOf({ endsAtMs, ttlMs = this.ttlMs }: KvRecord): Lifetime {
@@ -92,21 +87,6 @@ export class RecordWriter {
       'STORE_FULL',
       `${presentLine(shownName(key))} was evicted or changed while it was being written`,
     );
-  }
-
-  private async retrying<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    for (;;) {
-      try {
-        return await attempt();
-      } catch (error) {
-        if (!isTransient(error)) throw error;
-        // A cluster that is down from the start is reported at once.
-        if (!this.hasSucceeded && error.outcome === 'not-done') throw error;
-        this.failingSinceMs ??= performance.now();
-        if (performance.now() - this.failingSinceMs > TIMEOUTS_WITHOUT_PROGRESS * this.timeoutMs) throw error;
-        await pause(RETRY_PAUSE_MS);
-      }
-    }
   }
 }
 

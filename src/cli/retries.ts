@@ -1,0 +1,31 @@
+/** Repeats the idempotent requests of an import or a migration while the cluster fails over. */
+import { Backoff } from '../net/backoff.js';
+import { pause } from '../system/pause.js';
+
+export const RETRY_PAUSES = { firstPauseMs: 100, longestPauseMs: 2_000 } as const;
+
+export class Retries {
+  private readonly patienceMs: number;
+  private readonly mayRetry: (error: unknown, hasSucceeded: boolean) => boolean;
+  private succeededAtMs: number | undefined;
+
+  /** @param patienceMs A request fails once neither it nor a concurrent one has succeeded for this long. */
+  constructor(patienceMs: number, mayRetry: Retries['mayRetry']) {
+    this.patienceMs = patienceMs;
+    this.mayRetry = mayRetry;
+  }
+
+  async run<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    const startedAtMs = performance.now();
+    for (const backoff = new Backoff(RETRY_PAUSES); ; await pause(backoff.next())) {
+      try {
+        const result = await attempt();
+        this.succeededAtMs = performance.now();
+        return result;
+      } catch (error) {
+        const stalledMs = performance.now() - Math.max(startedAtMs, this.succeededAtMs ?? 0);
+        if (!this.mayRetry(error, this.succeededAtMs !== undefined) || stalledMs > this.patienceMs) throw error;
+      }
+    }
+  }
+}
