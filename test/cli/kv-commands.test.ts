@@ -3,10 +3,12 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandHere } from '../support/command-here.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { dump } from '../../src/cli/commands/kv/dump.js';
 
 let cluster: ProcessCluster;
 
@@ -85,17 +87,35 @@ test('the expiry times of hash fields are loaded and dumped', async () => {
   expect(JSON.parse((await dcache(['kv', 'dump', 'expiring:'])).out)).toEqual({ ...record, dump: 2, dumpKeys: 1 });
 });
 
-test('a truncated dump fails unless that is allowed, and a filtered one only with --strict', async () => {
+test('a dump that is interrupted between two writes fails to load', async () => {
+  function* items(): Generator<object> {
+    for (let i = 0; i < 5; i++) yield { key: Buffer.from(`torn:${i}`), value: Buffer.alloc(30_000, 'v'), ttlMs: null };
+    throw new Error('the cluster failed');
+  }
+  let text = '';
+  const file = { write: (part: unknown): void => void (text += String(part)) };
+  await expect(dump(Readable.from(items(), { highWaterMark: 1 }), file, () => undefined)).rejects.toThrow(
+    'the cluster failed',
+  );
+  expect(await dcache(['kv', 'load', '-'], text)).toMatchObject({
+    exitCode: 2,
+    err: expect.stringContaining('line 3') as string,
+  });
+  await dcache(['kv', 'delete', 'torn:0', 'torn:1']);
+});
+
+test('the missing lines of a dump are reported, and fail with --strict unless that is allowed', async () => {
   await dcache(['kv', 'mset', 'cut:1=a', 'cut:2=b', 'cut:3=c']);
   const [first, second, last] = (await dcache(['kv', 'dump', 'cut:'])).out.split('\n');
   const load = (lines: readonly unknown[], ...flags: string[]): Promise<Result> =>
     dcache(['kv', 'load', ...flags, '-'], lines.join('\n'));
   expect(await load([last, second, first], '--strict')).toMatchObject({ exitCode: 0, err: '' });
   expect(await load([first, second])).toMatchObject({
-    exitCode: 6,
+    exitCode: 0,
     err: expect.stringContaining('stdin is truncated') as string,
   });
-  expect(await load([first, second], '--allow', 'type,truncation')).toMatchObject({ exitCode: 0 });
+  expect(await load([first, second], '--strict')).toMatchObject({ exitCode: 6 });
+  expect(await load([first, second], '--strict', '--allow', 'type,truncation')).toMatchObject({ exitCode: 0 });
   expect(await load([first, last])).toMatchObject({ exitCode: 0, err: 'stdin has 2 of the 3 keys that were dumped\n' });
   expect(await load([first, last], '--strict')).toMatchObject({ exitCode: 6 });
 });

@@ -24,6 +24,7 @@ interface Entry {
   readonly ttlMs?: number;
   /** From release 0.4.0 on. */
   readonly endsAtMs?: number;
+  readonly dumpedMs?: number;
   readonly streamJson?: unknown;
 }
 
@@ -51,8 +52,8 @@ async function dump(scene: ReleaseScene): Promise<Dump> {
 /** The same entries; lifetimes have gone on. */
 function expectSame(now: Dump, then: Dump): void {
   expect(now.entries.size).toBe(then.entries.size);
-  for (const [key, { ttlMs, endsAtMs: _then, ...entry }] of then.entries) {
-    const { ttlMs: left, endsAtMs: _now, ...same } = now.entries.get(key) ?? {};
+  for (const [key, { ttlMs, endsAtMs: _then, dumpedMs: _copyThen, ...entry }] of then.entries) {
+    const { ttlMs: left, endsAtMs: _now, dumpedMs: _copyNow, ...same } = now.entries.get(key) ?? {};
     expect(same).toEqual(entry);
     if (ttlMs === undefined) expect(left).toBeUndefined();
     else {

@@ -20,6 +20,7 @@ export type FieldName =
   | 'ttlSeconds'
   | 'ttl'
   | 'endsAtMs'
+  | 'dumpedMs'
   | 'version'
   | 'db';
 
@@ -40,6 +41,7 @@ const NAMES: ReadonlyMap<string, FieldName> = new Map([
   ['ttlsecs', 'ttlSeconds'],
   ['ttl', 'ttl'],
   ['endsatms', 'endsAtMs'],
+  ['dumpedms', 'dumpedMs'],
   ['version', 'version'],
   ['db', 'db'],
 ]);

@@ -53,7 +53,7 @@ export function writeJsonLine({ key, value, fields, of, ttlMs }: ItemOrHash, now
     ...(of === 'stream' && fields && { streamJson: presentStream(fields) }),
     ...shown,
     ...fieldExpiryOf(fields),
-    ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs }),
+    ...(ttlMs === null ? undefined : { ttlMs, endsAtMs: nowMs + ttlMs, dumpedMs: ttlMs }),
     ...marks,
   };
   const line = JSON.stringify(record).replace(/[\u2028\u2029]/g, (end) => `\\u${end.charCodeAt(0).toString(16)}`);
@@ -168,7 +168,9 @@ export function recordOf(fields: Fields): KvRecord {
     throw new RecordProblem(`the key has ${key.length} bytes; a key has at most ${LIMITS.maxKeyBytes}`);
   checkValueBytes(value.length);
   const record = { key: Buffer.from(keyIn(databaseIn(fields), key)), value, ttlMs: lifetimeOf(fields) };
-  return isNoEnd(fields.endsAtMs) ? record : { ...record, endsAtMs: expiryTimeOf(fields.endsAtMs) };
+  // `dumpedMs` is a copy of the dumped TTL. Scripts for earlier releases edit or remove only `ttlMs`.
+  const isEdited = !isNoEnd(fields.dumpedMs) && numberOf(fields.dumpedMs) !== record.ttlMs;
+  return isEdited || isNoEnd(fields.endsAtMs) ? record : { ...record, endsAtMs: expiryTimeOf(fields.endsAtMs) };
 }
 
 function expiryTimeOf(value: unknown): number {

@@ -2,6 +2,9 @@
  * Reveals a truncated `kv dump`. Its first record has `"dump": 2`, and its last has `"dumpKeys": N`. They are fields,
  * because existing programs expect a key in every line. The check ignores their order, so that dumps can be sorted and
  * concatenated.
+ *
+ * A missing line may also be the work of a filter like grep, so it fails only with --strict. An interrupted dump always
+ * fails, because `kv dump` ends every write but the last within a record.
  */
 import type { Tell } from './fields.js';
 
@@ -34,8 +37,8 @@ export class TrailerCheck {
 
   end(name: string, tell: Tell): void {
     const { unfinished, announced, records } = this;
-    if (unfinished > 0) tell(`${name} is truncated: the last record of the dump is missing`, 'truncation');
-    // Lines were removed from a finished dump, which is how users filter one.
+    if (unfinished > 0)
+      tell(`${name} is truncated or filtered: the last record of the dump is missing`, 'truncation', true);
     else if (records < announced)
       tell(`${name} has ${records} of the ${announced} keys that were dumped`, 'truncation', true);
   }

@@ -244,3 +244,15 @@ test('a file that is not there is named', async () => {
     message: expect.stringContaining('/nowhere/fruit cannot be read') as string,
   });
 });
+
+test.each([
+  ['"ttlMs":9000,', 9_000],
+  ['"ttl":"1m",', 60_000],
+  ['"ttlMs":-1,', undefined],
+  ['', undefined],
+])('a dumped TTL that is replaced with `%s` overrides the expiry time', async (edited, ttlMs) => {
+  const [key, value] = [Buffer.from('k'), Buffer.from('v')];
+  const item = { key, value, version: 1, ttlMs: 7 };
+  const line = writeJsonLine(item, 1_000).replace('"ttlMs":7,', edited);
+  expect(await recordsOf('jsonl', line)).toEqual([{ key, value, ttlMs }]);
+});

@@ -13,13 +13,14 @@ import { dumpMarks } from '../../records/trailer.js';
 
 /** Buffered lines are written once they reach this many characters. */
 const WRITE_CHARACTERS = 64 * 1024;
+const RECORD_END = '}\n';
 
 export default class KvDump extends BaseCommand {
   static override summary = 'Export keys and values as JSON lines';
   static override description =
     '`kv load` imports the output. Keys in the Redis databases 1 to 15 are included, with a `db` field. The ' +
     'dump is not a point-in-time snapshot: a key that is written or deleted during the dump may or may not ' +
-    'be included. The first and last records are marked, so that `kv load` detects a truncated dump.';
+    'be included. `kv load` fails for an interrupted dump, and reports missing lines.';
   static override examples = [
     '<%= config.bin %> kv dump > all.jsonl',
     '<%= config.bin %> kv dump user: --output users.jsonl',
@@ -77,9 +78,9 @@ export default class KvDump extends BaseCommand {
  * Writes the items as JSON lines. Stops early if stdout is closed, as with `| head`.
  * @returns The number of items written.
  */
-async function dump(
+export async function dump(
   items: AsyncIterable<ItemOrHash>,
-  file: OutputFile | undefined,
+  file: Pick<OutputFile, 'write'> | undefined,
   onProgress: (count: number) => void,
 ): Promise<number> {
   const write = (text: string): Promise<void> | void => (file === undefined ? writeStdout(text) : file.write(text));
@@ -94,8 +95,9 @@ async function dump(
     held = item;
     count++;
     if (lines.length < WRITE_CHARACTERS) continue;
-    await write(lines);
-    lines = '';
+    // The last record stays open, so that an interrupted dump is malformed (trailer.ts).
+    await write(lines.slice(0, -RECORD_END.length));
+    lines = RECORD_END;
     if (file === undefined && isStdoutClosed()) return count;
     onProgress(count);
   }

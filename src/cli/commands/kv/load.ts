@@ -36,9 +36,9 @@ export default class KvLoad extends BaseCommand {
     'redis://[[user]:password@]host[:port][/database], or rediss:// for TLS. With a database number, only ' +
     'that database is copied, into database 0. The password can also be in REDISCLI_AUTH, which keeps it out ' +
     'of the process list. Other types are counted and skipped. The source keeps serving; writes during the ' +
-    'import may or may not be copied.\n\nIf data is left out or changed, or a dump is truncated, the exit code is 6 ' +
-    'unless --allow names the kind. Module types, keys over a limit, NULL values and unknown columns are ' +
-    'only reported, unless --strict is given.';
+    'import may or may not be copied.\n\nIf data is left out or changed, the exit code is 6 ' +
+    'unless --allow names the kind. Module types, keys over a limit, NULL values, unknown columns and the missing ' +
+    'lines of a dump are only reported, unless --strict is given.';
   static override examples = [
     '<%= config.bin %> kv load fruit.jsonl',
     '<%= config.bin %> kv load fruit.csv nuts.csv --ttl 1h',
