@@ -32,6 +32,8 @@ export interface LoadOptions {
 export interface Loaded {
   readonly loaded: number;
   readonly expired: number;
+  /** The sources of the function libraries. */
+  readonly libraries: readonly Buffer[];
   readonly aux: ReadonlyMap<string, Buffer>;
   /** The bytes that were read beyond the checksum. */
   readonly rest: Buffer;
@@ -91,7 +93,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
     }),
   );
   await loadLibraries(libraries, options);
-  return { ...counts, aux: reader.aux, rest: reader.rest };
+  return { ...counts, libraries, aux: reader.aux, rest: reader.rest };
 }
 
 export async function loadLibraries(

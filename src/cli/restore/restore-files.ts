@@ -16,6 +16,7 @@ import { wordAt } from '../migrate/rewrite-expiry.js';
 import { SILENT, startProgress, type Progress } from '../output/progress.js';
 import { isTransient, RecordWriter } from '../records/record-writer.js';
 import { LeftOut, type Omission } from '../../base/left-out.js';
+import { FileLibraries } from './file-libraries.js';
 import { countKeys, loadRdb, prepareTarget, type TargetMode } from './load-rdb.js';
 import { type Input, isAof, sizeOf, visitFiles, type Visitor } from './redis-files.js';
 
@@ -142,6 +143,7 @@ async function load(
   { connection, leftOut, ttlMs, showsProgress }: RestoreOptions,
 ): Promise<Restored> {
   const restored: Restored = { loaded: 0, expired: 0, commands: 0 };
+  const ofFile = new FileLibraries();
   const replayer = files.some(isAof) ? await Replayer.open(connection, leftOut) : undefined;
   const progress = await startProgress(sizeOf(files), showsProgress);
   try {
@@ -149,13 +151,20 @@ async function load(
       onRdb: async (chunks, position) => {
         const onProgress = (bytes: number, keys: number): void => progress.update(position + bytes, `${keys} keys`);
         const mapExpiry = replayer?.mapExpiry;
-        const { loaded, expired, rest } = await loadRdb(chunks, { connection, leftOut, ttlMs, mapExpiry, onProgress });
+        const { loaded, expired, libraries, rest } = await loadRdb(chunks, {
+          connection,
+          leftOut,
+          ttlMs,
+          mapExpiry,
+          onProgress,
+        });
         restored.loaded += loaded;
         restored.expired += expired;
+        for (const code of libraries) ofFile.onLoaded(code);
         return rest;
       },
       onCommands: async (commands, position) => {
-        await replayer?.apply(commands);
+        await replayer?.apply(commands.flatMap((command) => ofFile.confine(command)));
         restored.commands += commands.filter(({ args }) => !FRAMING.has(wordAt(args, 0))).length;
         progress.update(position, `${restored.commands} commands`);
       },

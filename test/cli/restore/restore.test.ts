@@ -10,6 +10,7 @@ import { ENTRIES, rdbOf } from '../../redis/dump/rdb-samples.js';
 import { commandHere, type CommandResult } from '../../support/command-here.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { request } from '../../support/redis-socket.js';
+import { encodeLibraries } from '../../../src/redis/dump/dump-functions.js';
 
 const LATER_MS = Date.now() + 3_600_000;
 const SOON = { timeout: 20_000, interval: 10 };
@@ -171,6 +172,24 @@ test('a merged AOF neither builds on existing keys nor flushes them', async () =
   await expectExit(0, ['kv', 'load', fileOf(aofOf('incr n'))]);
   expect(await expectExit(2, ['kv', 'load', fileOf(aofOf('flushall'))])).toContain('FLUSHALL');
   expect(await target.mget('n', 'other')).toEqual(['1', 'x']);
+});
+
+test('an AOF flushes only the libraries that it has loaded', async () => {
+  const code = (name: string): string => `#!lua name=${name}\nredis.register_function('${name}',function() end)`;
+  await target.function('RESTORE', encodeLibraries([code('own')]), 'FLUSH');
+  const base = rdbOf(['\xfa\x0caof-preamble\xc0\x01', `\xf5${String.fromCharCode(code('a').length)}${code('a')}`]);
+  const commands = [
+    request('FUNCTION', 'LOAD', code('b')),
+    request('FUNCTION', 'FLUSH'),
+    request('FUNCTION', 'RESTORE', encodeLibraries([code('c')])),
+    request('FUNCTION', 'RESTORE', encodeLibraries([code('d')]), 'FLUSH'),
+  ];
+  await expectExit(0, ['restore', fileOf(Buffer.concat([base, ...commands])), '--merge']);
+  expect(
+    String(await target.function('LIST'))
+      .match(/(?<=library_name,)\w+/g)
+      ?.sort(),
+  ).toEqual(['d', 'own']);
 });
 
 test('an AOF with an empty base file is refused', async () => {
