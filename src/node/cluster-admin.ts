@@ -41,6 +41,7 @@ import { NodeRegistry } from '../service/node-registry.js';
 import { mapOf } from '../service/topology.js';
 import { Reports, type ReportDeps } from './reports.js';
 import type { SettingChanges } from '../service/live-settings.js';
+import { checkLimitSuffices } from './least-limit.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
 /** The timeout for another node to accept a restart or stop request. */
@@ -161,6 +162,7 @@ export class NodeAdmin implements ClusterAdmin {
   /** Commits settings that have been validated. */
   async proposeSettings(entries: readonly RegistryEntry[]): Promise<void> {
     this.requireFeature('liveSettings', 'live settings');
+    checkLimitSuffices(entries, this.deps.plane.map);
     await this.registry.update(() => entries);
   }
 

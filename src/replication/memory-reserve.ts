@@ -104,6 +104,11 @@ export function minMemoryLimitBytes(shape: NodeShape): number {
   return least;
 }
 
+/** Returns the memory limit, or the minimum if it is too low for the node's shard positions. */
+export function sufficientLimitBytes(capBytes: number, shape: NodeShape): number {
+  return capBytes === Infinity || isEnough(capBytes, shape) ? capBytes : minMemoryLimitBytes(shape);
+}
+
 /**
  * Returns how many shard positions a node has capacity for, including the reserve for each. It counts those of a node
  * in a new cluster, for which every valid limit suffices, plus as many more as fit. The extra ones are counted as

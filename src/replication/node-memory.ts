@@ -30,6 +30,7 @@ import {
   partitionsHeld,
   reserveBytes,
   slackBytes,
+  sufficientLimitBytes,
   unitBytes,
   usualGrantBytes,
   type NodeShape,
@@ -152,7 +153,9 @@ export class NodeMemory {
 
   /** Adopts a changed `rules.maxBytes`. Returns how it changed; after a lowering, primaries must ask for new grants. */
   followLimit(): 'lowered' | 'raised' | undefined {
-    const { maxBytes, ceilingBytes } = this.rules;
+    const { maxBytes: givenBytes, ceilingBytes } = this.rules;
+    // Under a target that the reserve fills, the node would evict everything and admit no write.
+    const maxBytes = ceilingBytes === undefined ? givenBytes : sufficientLimitBytes(givenBytes, this.shape);
     if (maxBytes === this.targetBytes && ceilingBytes === this.ceilingBytes) return undefined;
     const isLowered = maxBytes < this.targetBytes;
     if (isLowered) this.lowerings++;

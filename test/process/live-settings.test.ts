@@ -70,6 +70,10 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     reader.close();
   });
 
+  test.runIf(shape.mode === 'ecc')('a limit that is too low for the number of groups is refused', async () => {
+    await expect(redis.config('SET', 'maxmemory', '16mb')).rejects.toThrow('groups need at least');
+  });
+
   test('the threshold of the slow log applies to other nodes', async () => {
     const other = await connect();
     await redis.config('SET', 'slowlog-log-slower-than', '0');
