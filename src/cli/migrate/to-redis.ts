@@ -1,7 +1,10 @@
 /** Writes a capture of the cluster to a Redis, a Valkey or a Redis Cluster. */
+import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../base/errors.js';
 import { finished } from '../../base/paced.js';
+import { keyBeside } from '../../redis/collections/put-collection.js';
 import { crc64 } from '../../redis/dump/crc64.js';
+import type { BackLengths } from '../../redis/dump/packed-lists.js';
 import type { Capture, CapturedKey, RdbFormat } from '../../redis/dump/write-rdb.js';
 import { needsActiveTimes } from '../../redis/dump/write-streams.js';
 import type { Progress } from '../output/progress.js';
@@ -14,7 +17,15 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 /** This is Redis' default `proto-max-bulk-len`, above which it closes the connection. */
 const MOST_PAYLOAD_BYTES = 512 * 1024 * 1024;
 /** A server refuses a payload of a later version than its own. Redis 5 has version 9. */
-const PAYLOAD_VERSIONS: Readonly<Record<RdbFormat, number>> = { redis7: 9, 'redis7.4': 12, valkey9: 80 };
+const PAYLOAD_VERSIONS: Readonly<Record<RdbFormat, number>> = {
+  redis7: 9,
+  'redis7.4': 12,
+  'redis8.8': 12,
+  valkey9: 80,
+  'valkey9.1': 80,
+};
+/** The shortest string whose back-length differs between servers. */
+const PROBE_BYTES = 16_378;
 
 interface Restore {
   readonly database: number;
@@ -45,7 +56,16 @@ export async function copyToRedis(
   for await (const captured of capture.keys(leftOut)) {
     if (only !== undefined && captured.database !== 0) continue;
     const key = Buffer.from(captured.name);
-    const payload = payloadOf(captured, format);
+    let unportableItems = 0;
+    let payload = payloadOf(captured, format, { onUnportable: () => void unportableItems++ });
+    if (unportableItems > 0) {
+      const form = await probeBackLengths(redis.connectionFor(key), key);
+      if (form === undefined) {
+        leftOut.add('type', key, 'its encoding depends on the server, which XADD and DUMP did not reveal');
+        continue;
+      }
+      payload = payloadOf(captured, format, form);
+    }
     if (payload === undefined) {
       leftOut.add('limit', key, 'it exceeds the 512 MiB of RESTORE; load a file from `dcache backup` instead');
       continue;
@@ -87,11 +107,25 @@ function formatFor(info: ReadonlyMap<string, string>): RdbFormat {
   return major > 7 || (major === 7 && minor >= 4) ? 'redis7.4' : 'redis7';
 }
 
+/** Has the server encode a temporary stream in the slot of `key`. Its version would not reveal a backport. */
+async function probeBackLengths(connection: RedisConnection, key: Buffer): Promise<BackLengths | undefined> {
+  // DUMP cannot compress random bytes.
+  const [probe, value] = [keyBeside(key), randomBytes(PROBE_BYTES)];
+  const [added, dump, deleted] = await connection.ask([
+    ['xadd', probe, '1-1', 'f', value],
+    ['dumpBuffer', probe],
+    ['del', probe],
+  ]);
+  if (deleted instanceof Error && !(added instanceof Error)) throw refusal(connection, deleted);
+  if (!Buffer.isBuffer(dump) || !dump.includes(value)) return undefined;
+  return { hasShortBackLengths: dump[dump.indexOf(value) + PROBE_BYTES] !== 0 };
+}
+
 /** Returns the payload for RESTORE, or undefined if it would be too large. */
-function payloadOf(captured: CapturedKey, format: RdbFormat): Buffer | undefined {
+function payloadOf(captured: CapturedKey, format: RdbFormat, form: BackLengths): Buffer | undefined {
   const parts: Uint8Array[] = [];
   let bytes = 0;
-  for (const part of captured.encode(format)) {
+  for (const part of captured.encode(format, form)) {
     bytes += part.length;
     if (bytes + 10 > MOST_PAYLOAD_BYTES) return undefined;
     parts.push(part);

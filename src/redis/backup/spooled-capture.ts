@@ -10,6 +10,7 @@ import { isHead, RECORD_HEAD, RECORD_PACKED, RECORD_VALUE, type RecordView } fro
 import { isKeyAt, LiveRecords, SpooledPartition, type SpooledSegment } from '../../store/snapshot/spooled-partition.js';
 import { RdbWriter } from '../dump/rdb-writer.js';
 import type { CapturedKey, RdbFormat, RdbSource } from '../dump/write-rdb.js';
+import type { BackLengths } from '../dump/packed-lists.js';
 import { ENCODINGS, type ValueSource, writeValue } from '../dump/write-values.js';
 import { libraryCodesIn } from '../functions/library.js';
 import { LeftOut } from '../../base/left-out.js';
@@ -106,9 +107,10 @@ class SpooledKey implements CapturedKey {
     this.value = value;
   }
 
-  *encode(format: RdbFormat): Generator<Uint8Array> {
+  *encode(format: RdbFormat, form?: BackLengths): Generator<Uint8Array> {
     const out = new RdbWriter(64);
-    for (const _ of writeValue(out, this.value, ENCODINGS[format])) if (out.length > 0) yield out.finishView();
+    for (const _ of writeValue(out, this.value, { ...ENCODINGS[format], ...form }))
+      if (out.length > 0) yield out.finishView();
     if (out.length > 0) yield out.finishView();
   }
 

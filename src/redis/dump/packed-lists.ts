@@ -103,13 +103,24 @@ function listpackItem(bytes: Buffer, at: number): Item {
   return { value: item.value, next: item.next + backLengthBytes(length) - (isShortForm ? 1 : 0) };
 }
 
-/** Returns the size of an item's back-length as Redis 7 computes it, since its encoding is the one written. */
+/** Returns the size of an item's back-length as Redis 7 computes it. */
 function backLengthBytes(length: number): number {
   return length < 1 << 7 ? 1 : length < (1 << 14) - 1 ? 2 : length < (1 << 21) - 1 ? 3 : 4;
 }
 
+/**
+ * Decides the back-length of an item of exactly 2^14 - 1 or 2^21 - 1 bytes, that is, a string of 16,378 or 2,097,146. No
+ * form suits all servers, and one that reads the other form crashes.
+ */
+export interface BackLengths {
+  /** Whether to write the form of Redis 8.8 and Valkey 9.1. */
+  readonly hasShortBackLengths?: boolean;
+  /** Is called for each such item. */
+  readonly onUnportable?: () => void;
+}
+
 /** Encodes a listpack, the inverse of `itemsOfListpack`. Integers are signed and have 64 bits. */
-export function encodeListpack(items: readonly (Uint8Array | bigint)[]): Uint8Array {
+export function encodeListpack(items: readonly (Uint8Array | bigint)[], form: BackLengths = {}): Uint8Array {
   // The highest count says that they have to be counted.
   const count = Math.min(items.length, 0xffff);
   const writer = new ByteWriter()
@@ -123,7 +134,9 @@ export function encodeListpack(items: readonly (Uint8Array | bigint)[]): Uint8Ar
     else if (item >= 0n && item < 0x80n) writer.uint8(Number(item));
     else writer.uint8(0xf4).int64(item);
     const length = writer.length - start;
-    const last = backLengthBytes(length) - 1;
+    const isUnportable = length === 2 ** 14 - 1 || length === 2 ** 21 - 1;
+    if (isUnportable) form.onUnportable?.();
+    const last = backLengthBytes(length) - (isUnportable && form.hasShortBackLengths === true ? 2 : 1);
     for (let i = last; i >= 0; i--) writer.uint8(((length >>> (7 * i)) & 0x7f) | (i < last ? 0x80 : 0));
   }
   const bytes = writer.uint8(END).finish();

@@ -14,12 +14,13 @@ import { LeftOut } from '../../base/left-out.js';
 import { Pace } from '../exec/pacing.js';
 import { Crc64 } from './crc64.js';
 import { LIBRARY_OPCODE } from './dump-functions.js';
+import type { BackLengths } from './packed-lists.js';
 import { FIELD_EXPIRY_AUX, OPCODE } from './rdb-types.js';
 import { RdbWriter } from './rdb-writer.js';
 import { needsActiveTimes } from './write-streams.js';
-import { type CollectionSource, ENCODINGS, type ValueSource, writeValue } from './write-values.js';
+import { type CollectionSource, type Encoding, ENCODINGS, type ValueSource, writeValue } from './write-values.js';
 
-export const RDB_FORMATS = ['redis7', 'redis7.4', 'valkey9'] as const;
+export const RDB_FORMATS = ['redis7', 'redis7.4', 'redis8.8', 'valkey9', 'valkey9.1'] as const;
 export type RdbFormat = (typeof RDB_FORMATS)[number];
 
 /** The methods of a key may be called until the next key is read. */
@@ -29,7 +30,7 @@ export interface CapturedKey {
   readonly expiresAtMs: number | null;
   readonly value: ValueSource;
   /** Yields the type byte and the value, without a DUMP footer. The caller owns the parts. */
-  encode(format: RdbFormat): Iterable<Uint8Array>;
+  encode(format: RdbFormat, form?: BackLengths): Iterable<Uint8Array>;
   expiringFields(): Iterable<readonly [name: Uint8Array, atMs: number]>;
 }
 
@@ -55,7 +56,9 @@ export interface RdbSource extends Capture {
 const MAGIC: Readonly<Record<RdbFormat, string>> = {
   redis7: 'REDIS0010',
   'redis7.4': 'REDIS0012',
+  'redis8.8': 'REDIS0012',
   valkey9: 'VALKEY080',
+  'valkey9.1': 'VALKEY080',
 };
 const CHUNK_BYTES = 128 * 1024;
 
@@ -94,6 +97,8 @@ function* writeKeys(
   onKey: () => unknown,
 ): Paced<void> {
   let selected: number | undefined;
+  let unportableItems = 0;
+  const encoding: Encoding = { ...ENCODINGS[format], onUnportable: () => void unportableItems++ };
   for (const key of keys) {
     if (key === undefined) {
       yield;
@@ -113,7 +118,10 @@ function* writeKeys(
         );
     }
     if (expiresAtMs !== null) out.uint8(OPCODE.expiryMs).time(expiresAtMs);
-    yield* writeValue(out, value, ENCODINGS[format], name);
+    yield* writeValue(out, value, encoding, name);
+    if (unportableItems > 0 && encoding.hasShortBackLengths !== true)
+      leftOut.addTolerated('type', shown(key), 'it is saved, but crashes Redis 8.8 and Valkey 9.1 (see --rdb-format)');
+    unportableItems = 0;
     onKey();
     if (out.isPauseDue(name.length + (isSmall ? value.length : 0))) yield;
   }

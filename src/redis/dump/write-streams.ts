@@ -7,7 +7,7 @@ import type { Group } from '../../types/stream-group.js';
 import { idBytes, MAX_HALF, msOf } from '../../types/stream-id.js';
 import { type Entry, entryBytes, Stream } from '../../types/stream.js';
 import { STREAM_TYPES } from './dump-streams.js';
-import { encodeListpack } from './packed-lists.js';
+import { type BackLengths, encodeListpack } from './packed-lists.js';
 import type { RdbWriter } from './rdb-writer.js';
 
 const ENTRIES_A_NODE = 100;
@@ -18,16 +18,16 @@ const NODE_BYTES = 1024 * 1024;
 export function* writeStream(
   out: RdbWriter,
   fields: CollectionFields,
-  hasActiveTimes: boolean,
+  encoding: BackLengths & { readonly hasActiveTimes: boolean },
   name?: Uint8Array,
 ): Paced<void> {
   const stream = new Stream(fields);
   const { first, withCounts, withActivity } = STREAM_TYPES;
-  const type = hasActiveTimes ? withActivity : needsCounters(stream) ? withCounts : first;
+  const type = encoding.hasActiveTimes ? withActivity : needsCounters(stream) ? withCounts : first;
   let nodes = 0;
   yield* eachNode(out, fields, () => nodes++);
   out.begin(type, name).count(nodes);
-  yield* eachNode(out, fields, (entries) => writeNode(out, entries));
+  yield* eachNode(out, fields, (entries) => writeNode(out, entries, encoding));
   writeId(out.count(stream.length), stream.lastId);
   if (type !== first) {
     writeId(out, stream.firstId());
@@ -76,7 +76,7 @@ function* eachNode(
   }
 }
 
-function writeNode(out: RdbWriter, entries: readonly Entry[]): void {
+function writeNode(out: RdbWriter, entries: readonly Entry[], form: BackLengths): void {
   const base = entries[0]?.id ?? 0n;
   const fields = entries[0]?.content.filter((_, i) => i % 2 === 0) ?? [];
   const items = entries.flatMap(({ id, content }) => {
@@ -84,7 +84,7 @@ function writeNode(out: RdbWriter, entries: readonly Entry[]): void {
     return [0n, ...difference, BigInt(content.length / 2), ...content, BigInt(content.length + 4)];
   });
   out.string(idBytes(base));
-  out.string(encodeListpack([BigInt(entries.length), 0n, BigInt(fields.length), ...fields, 0n, ...items]));
+  out.string(encodeListpack([BigInt(entries.length), 0n, BigInt(fields.length), ...fields, 0n, ...items], form));
 }
 
 function* writeGroup(out: RdbWriter, group: Group, type: number): Paced<void> {

@@ -14,6 +14,7 @@ import { membersIn } from '../../types/sorted-set.js';
 import { doubleText } from '../resp/doubles.js';
 import { EXPIRING_HASH_TYPES } from './dump-expiring-hashes.js';
 import { INFINITE_SCORES } from './dump-strings.js';
+import type { BackLengths } from './packed-lists.js';
 import { TYPE } from './rdb-types.js';
 import type { RdbWriter } from './rdb-writer.js';
 import { writeStream } from './write-streams.js';
@@ -36,7 +37,7 @@ export interface CollectionSource {
 
 export type ValueSource = Uint8Array | StringSource | CollectionSource;
 
-export interface Encoding {
+export interface Encoding extends BackLengths {
   /** The type of a hash with field TTLs. The plain type omits them. */
   readonly expiringHash: number;
   /** Whether streams have the active times of their consumers. */
@@ -47,6 +48,8 @@ export const ENCODINGS = {
   redis7: { expiringHash: TYPE.hash, hasActiveTimes: false },
   'redis7.4': { expiringHash: EXPIRING_HASH_TYPES.redisTable, hasActiveTimes: true },
   valkey9: { expiringHash: EXPIRING_HASH_TYPES.valkey, hasActiveTimes: true },
+  'redis8.8': { expiringHash: EXPIRING_HASH_TYPES.redisTable, hasActiveTimes: true, hasShortBackLengths: true },
+  'valkey9.1': { expiringHash: EXPIRING_HASH_TYPES.valkey, hasActiveTimes: true, hasShortBackLengths: true },
   dump: { expiringHash: EXPIRING_HASH_TYPES.valkey, hasActiveTimes: false },
 } as const satisfies Record<string, Encoding>;
 
@@ -59,7 +62,7 @@ export function* writeValue(out: RdbWriter, value: ValueSource, encoding: Encodi
   } else if (value.of === 'list' || value.of === 'stream') {
     const fields = value.byName ?? (yield* MemoryFields.of(value.fields()));
     if (value.of === 'list') yield* writeList(out.begin(TYPE.list, name), fields);
-    else yield* writeStream(out, fields, encoding.hasActiveTimes, name);
+    else yield* writeStream(out, fields, encoding, name);
   } else {
     const { count, earliestMs } = yield* survey(out, value);
     const type = earliestMs < Infinity ? encoding.expiringHash : TYPE[value.of];
