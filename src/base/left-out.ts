@@ -11,6 +11,7 @@ export const OMISSIONS = [
   'function',
   'command',
   'truncation',
+  'eviction',
   'leftover',
 ] as const;
 export type Omission = (typeof OMISSIONS)[number];
@@ -76,6 +77,14 @@ export class LeftOut {
     const isTolerated = this.kinds.get(kind) ?? true;
     this.add(kind, name, reason);
     this.kinds.set(kind, isTolerated);
+  }
+
+  /** Works like `add`, for `count` cases of which only some have known names. */
+  addMany(kind: Omission, count: number, names: readonly Uint8Array[], reason: string): void {
+    if (count === 0) return;
+    this.mark(kind, false);
+    for (const name of names) this.add(kind, name, reason);
+    this.tallyOf(kind).count += count - names.length;
   }
 
   /** Records an omission that the caller reports itself. */

@@ -383,7 +383,7 @@ function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][n
 
 /** Converts a node's activity to its message. Clients use the message directly, since its type is compatible. */
 function writeActivity(activity: NodeActivity): NodeActivityResponse {
-  const { nodeId, nowMs, samples, slow, busiest, spanning, largest, clients, events } = activity;
+  const { nodeId, nowMs, samples, slow, busiest, spanning, largest, clients, events, evicted } = activity;
   return {
     nodeId,
     nowMs,
@@ -391,6 +391,7 @@ function writeActivity(activity: NodeActivity): NodeActivityResponse {
     slow: slow.map((request) => ({ ...request })),
     spanning: spanning.map((key) => ({ ...key })),
     busiest: busiest.map((key) => ({ ...key })),
+    evicted: evicted && { ...evicted, named: [...evicted.named] },
     largest: largest.map((value) => ({ ...value })),
     clients: clients.map((client) => ({ ...client })),
     events: events.map((event) => ({ ...event })),

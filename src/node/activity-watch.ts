@@ -10,6 +10,7 @@ import { type Connected, countClients } from '../reports/activity/connected-clie
 import { type ActivitySample, keptSamples, type NodeActivity } from '../reports/activity/node-activity.js';
 import { BUSY_SPANS, SPAN_MS } from '../reports/status/overview.js';
 import { advanceTallies } from '../store/segments/expiring-keys.js';
+import { EvictedKeys } from '../reports/activity/evicted-keys.js';
 import { LargestValues } from '../store/segments/largest-values.js';
 import { ownResidentBytes } from '../system/resident-memory.js';
 import { BackgroundPass } from './background-pass.js';
@@ -25,6 +26,7 @@ export class ActivityWatch {
   /** The log of cluster events, which callers must notify. */
   readonly events = new ClusterEvents();
   private readonly largest = new LargestValues();
+  private readonly evicted = new EvictedKeys();
   private readonly largestPass: BackgroundPass;
   private readonly tallyPass: BackgroundPass;
   private readonly expirations: Counter;
@@ -75,13 +77,14 @@ export class ActivityWatch {
   }
 
   /** Counts a key that this node's store has removed by itself. */
-  onRemoved(reason: 'expire' | 'evict', isRaftMode: boolean): void {
+  onRemoved(reason: 'expire' | 'evict', record: { key(): Uint8Array }, isRaftMode: boolean): void {
     this.activity.totals[reason === 'expire' ? 'expiredKeys' : 'evictedKeys']++;
     // Metrics are summed over the nodes, and in raft mode all of them remove the key.
     if (isRaftMode && this.plane.currentView?.role !== 'leader') return;
-    if (reason === 'expire') this.expirations.add();
+    if (reason === 'expire') return this.expirations.add();
+    this.evicted.add(record);
     // In ecc mode each group counts its evictions.
-    else if (isRaftMode) this.raftEvictions.add();
+    if (isRaftMode) this.raftEvictions.add();
   }
 
   /** @param withinMs Returns only samples from the last this many ms, or all if 0. */
@@ -100,6 +103,7 @@ export class ActivityWatch {
       largest: this.largest.largest(this.plane.stores),
       clients: countClients(this.connected()),
       events: this.events.all,
+      evicted: this.evicted.report(),
     };
   }
 

@@ -216,7 +216,7 @@ export class Node {
       () => this.connected,
       logger,
     );
-    watch.onRemoved = (reason) => this.activity.onRemoved(reason, config.ecc === undefined);
+    watch.onRemoved = (reason, record) => this.activity.onRemoved(reason, record, config.ecc === undefined);
     const control = (): ActorRef<ControlActor> | undefined => this.control?.ref;
     this.commitGauge = new CommitGauge(this.metrics, store, control, logger);
     const redisAddress = (): string => this.redisAddress;

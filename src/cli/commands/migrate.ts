@@ -14,6 +14,7 @@ import { isUrl, parseRedisAddress, REDIS_ADDRESS_FORM } from '../redis-source/ad
 import { counted, LeftOut } from '../../base/left-out.js';
 import { RedisSource } from '../redis-source/redis-source.js';
 import { fetchReport } from '../report-source.js';
+import { watchEvictions } from '../restore/evictions.js';
 
 type MigrateFlags = Interfaces.InferredFlags<typeof Migrate.flags>;
 
@@ -104,12 +105,14 @@ export default class Migrate extends BaseCommand {
   }
 
   private async copyIn(redis: RedisSource, flags: MigrateFlags): Promise<object> {
+    const reportEvictions = await watchEvictions(flags);
     const { leftOut, ...result } = await copyFromRedis(redis, {
       connection: flags,
       mode: flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty',
       follows: flags.follow,
       tempDir: flags['temp-dir'] ?? tmpdir(),
     });
+    await reportEvictions(leftOut);
     const followed = flags.follow ? `, and ${counted(result.writes, 'later write', 'later writes')} applied` : '';
     return this.finish(`${counted(result.loaded, 'key', 'keys')} copied${followed}`, result, leftOut, flags);
   }

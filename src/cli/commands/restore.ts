@@ -4,6 +4,7 @@ import { BaseCommand, connectionFlags } from '../base-command.js';
 import { allowFlag } from '../flags/allow-flag.js';
 import { isUrl } from '../redis-source/address.js';
 import { counted, LeftOut } from '../../base/left-out.js';
+import { watchEvictions } from '../restore/evictions.js';
 import { openInput } from '../restore/redis-files.js';
 import { restoreFiles } from '../restore/restore-files.js';
 
@@ -55,6 +56,7 @@ export default class Restore extends BaseCommand {
     const leftOut = new LeftOut();
     const mode = flags.replace ? 'replace' : flags.merge ? 'merge' : 'empty';
     const showsProgress = !this.jsonEnabled();
+    const reportEvictions = await watchEvictions(flags);
     const restored = await restoreFiles(input, {
       connection: flags,
       mode,
@@ -62,6 +64,7 @@ export default class Restore extends BaseCommand {
       allowed: flags.allow,
       showsProgress,
     });
+    await reportEvictions(leftOut);
     const { loaded, expired, commands } = restored;
     const seconds = (performance.now() - startedAtMs) / 1000;
     const replayed = commands === 0 ? '' : ` and ${counted(commands, 'command', 'commands')} replayed`;

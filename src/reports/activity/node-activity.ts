@@ -9,6 +9,7 @@ import type { ClusterEvent } from './cluster-events.js';
 import type { ConnectedClients } from './connected-clients.js';
 import { addCounts, type HotKey, percentile, type RequestTotals } from './activity.js';
 import type { SlowRequest } from './slow-requests.js';
+import type { EvictionReport } from './evicted-keys.js';
 
 /** A node's activity during a few seconds. */
 export interface ActivitySample extends RequestTotals {
@@ -45,6 +46,8 @@ export interface NodeActivity {
   readonly clients: readonly ConnectedClients[];
   /** The cluster events, newest first. */
   readonly events: readonly ClusterEvent[];
+  /** Undefined if the node or the queried one runs an earlier release. */
+  readonly evicted?: EvictionReport | undefined;
 }
 
 /** Shifts a report's times to another clock, which currently reads `nowMs`. */
@@ -240,7 +243,7 @@ export function slowestFirst(nodes: readonly NodeActivity[]): readonly (SlowRequ
  * @param authContext Undefined while the users are not yet known.
  */
 export function visibleTo(authContext: AuthContext | undefined, activity: NodeActivity): NodeActivity {
-  const { slow, busiest, spanning, largest } = activity;
+  const { slow, busiest, spanning, largest, evicted } = activity;
   const known = new Set(authContext?.visible(slow));
   const visible = <Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] =>
     (authContext?.visible(entries) ?? []).map((entry) => ({ ...entry, key: shownName(entry.key) }));
@@ -250,5 +253,6 @@ export function visibleTo(authContext: AuthContext | undefined, activity: NodeAc
     busiest: visible(busiest),
     spanning: visible(spanning),
     largest: visible(largest),
+    evicted: evicted && { ...evicted, named: visible(evicted.named) },
   };
 }

@@ -262,7 +262,7 @@ export class Values {
    */
   private tellEnd(view: RecordView, reason: RemoveReason): void {
     if (this.news === undefined || !beginsKey(view.kind) || this.store.isFlushed(view)) return;
-    if (reason !== 'delete') this.news.watch.onRemoved(reason);
+    if (reason !== 'delete') this.news.watch.onRemoved(reason, view);
     if (this.news.isWanted) this.news.onEnded(view.key(), reason);
   }
 

@@ -16,6 +16,7 @@ import { isUrl, parseRedisAddress, type RedisAddress } from '../../redis-source/
 import { counted, LeftOut } from '../../../base/left-out.js';
 import { RedisSource } from '../../redis-source/redis-source.js';
 import { fetchReport } from '../../report-source.js';
+import { watchEvictions } from '../../restore/evictions.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../restore/restore-files.js';
 
@@ -62,7 +63,7 @@ export default class KvLoad extends BaseCommand {
       env: 'DCACHE_ENCODING',
       helpValue: 'NAME',
     }),
-    strict: Flags.boolean({ description: 'fail for every omission that --allow does not name' }),
+    strict: Flags.boolean({ description: 'fail for every omission or eviction that --allow does not name' }),
     ...allowFlag,
   };
 
@@ -83,11 +84,13 @@ export default class KvLoad extends BaseCommand {
       const progress = await startProgress(total, showsProgress);
       add(await withClient(flags, (client) => setRecords(client, supported(batches, flags), ttlMs, progress)));
     };
-    const finish = (leftOut: LeftOut, isOfRedis: boolean): object => {
+    const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
+    const finish = async (leftOut: LeftOut, isOfRedis: boolean): Promise<object> => {
+      await reportEvictions?.(leftOut);
       const result = this.report(sum, (performance.now() - startedAtMs) / 1000, notes);
       for (const line of leftOut.lines()) this.log(line);
       leftOut.check(flags.allow, !flags.strict, result);
-      return isOfRedis ? { ...result, ...leftOut.toJSON() } : result;
+      return isOfRedis || flags.strict ? { ...result, ...leftOut.toJSON() } : result;
     };
     const url = sources.find(isUrl);
     if (url === undefined) {
@@ -125,7 +128,7 @@ export default class KvLoad extends BaseCommand {
         leftOut: source.leftOut,
       });
       source.reportHidden();
-      return finish(source.leftOut, true);
+      return await finish(source.leftOut, true);
     } finally {
       source.close();
     }

@@ -265,6 +265,21 @@ export interface NodeActivityResponse {
   events: ClusterEvent[];
   /** The most frequent first keys of recent transactions that span hash slots. */
   spanning: BusyKey[];
+  /** Absent if the node or the queried one runs an earlier release. */
+  evicted?: EvictedKeys | undefined;
+}
+
+/** The keys that a node has evicted as primary or leader since its process started. */
+export interface EvictedKeys {
+  count: number;
+  /** Some of them, oldest first. */
+  named: EvictedKey[];
+}
+
+export interface EvictedKey {
+  key: Uint8Array;
+  /** The count that its eviction resulted in. */
+  number: number;
 }
 
 /** The connections that share a protocol, a source machine and a user. */
@@ -2427,6 +2442,7 @@ function createBaseNodeActivityResponse(): NodeActivityResponse {
     clients: [],
     events: [],
     spanning: [],
+    evicted: undefined,
   };
 }
 
@@ -2458,6 +2474,9 @@ export const NodeActivityResponse: MessageFns<NodeActivityResponse> = {
     }
     for (const v of message.spanning) {
       BusyKey.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.evicted !== undefined) {
+      EvictedKeys.encode(message.evicted, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -2545,6 +2564,128 @@ export const NodeActivityResponse: MessageFns<NodeActivityResponse> = {
             }
 
             message.spanning.push(BusyKey.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.evicted = EvictedKeys.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEvictedKeys(): EvictedKeys {
+  return { count: 0, named: [] };
+}
+
+export const EvictedKeys: MessageFns<EvictedKeys> = {
+  encode(message: EvictedKeys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.count !== 0) {
+      writer.uint32(8).uint64(message.count);
+    }
+    for (const v of message.named) {
+      EvictedKey.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EvictedKeys {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEvictedKeys();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.count = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.named.push(EvictedKey.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEvictedKey(): EvictedKey {
+  return { key: NO_BYTES, number: 0 };
+}
+
+export const EvictedKey: MessageFns<EvictedKey> = {
+  encode(message: EvictedKey, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.number !== 0) {
+      writer.uint32(16).uint64(message.number);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EvictedKey {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEvictedKey();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.number = longToNumber(reader.uint64());
             continue;
           }
         }
