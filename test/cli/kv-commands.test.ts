@@ -101,7 +101,7 @@ test('a dump that is interrupted between two writes fails to load', async () => 
     exitCode: 2,
     err: expect.stringContaining('line 3') as string,
   });
-  await dcache(['kv', 'delete', 'torn:0', 'torn:1']);
+  await dcache(['kv', 'del', 'torn:0', 'torn:1']);
 });
 
 test('the missing lines of a dump are reported, and fail with --strict unless that is allowed', async () => {

@@ -2,10 +2,12 @@ import { expect, test } from 'vitest';
 import { Captures, type CaptureStep } from '../../src/actors/data/capture.js';
 import { eventLoopScheduler } from '../../src/actors/runtime/scheduler.js';
 import { fromLatin1 } from '../../src/base/bytes.js';
+import { LeftOut } from '../../src/base/left-out.js';
 import { ValuePacker } from '../../src/compression/value-packer.js';
 import { SpooledCapture } from '../../src/redis/backup/spooled-capture.js';
 import { collectCapture } from '../../src/service/collect-capture.js';
 import { seedOfCluster, SipKeyHash } from '../../src/store/index/key-hash.js';
+import { recordsUnder } from '../../src/store/hashes/bucket-records.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { memorySpool, stringsIn } from '../support/memory-spool.js';
 
@@ -63,6 +65,19 @@ test('a cut during a large overwrite has the old value', async () => {
   node.set('k', 'a'.repeat(600_000));
   node.store.addToRun(node.store.beginRun(fromLatin1('k'), 600_000, 0), new Uint8Array(400_000));
   expect(await stringsIn(await node.capture())).toEqual({ k: 'a'.repeat(600_000) });
+});
+
+test('a partly evicted value is skipped and named', async () => {
+  const node = new OneNode();
+  node.set('k', 'a'.repeat(600_000));
+  const { partition, values } = node.store;
+  const key = fromLatin1('k');
+  partition.find(partition.keyTag(key), key, 0, key.length);
+  const records = recordsUnder(partition, partition.found);
+  values.removeFragment(records.tagOf(1), records.find(1), partition.found.sizeBytes, 'evict');
+  const leftOut = new LeftOut();
+  expect(await (await node.capture()).keys(leftOut).next()).toMatchObject({ done: true });
+  expect(leftOut.toJSON()).toMatchObject({ omissions: [{ kind: 'leftover', count: 1, named: [{ key: 'k' }] }] });
 });
 
 test('a compressed value outlives its dictionary', async () => {

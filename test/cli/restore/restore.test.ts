@@ -3,8 +3,10 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
+import { withClient } from '../../../src/cli/base-command.js';
+import { RecordWriter } from '../../../src/cli/records/record-writer.js';
 import { NEWER_SERVERS } from '../../redis-clients/newer-servers.js';
 import { ENTRIES, rdbOf } from '../../redis/dump/rdb-samples.js';
 import { commandHere, type CommandResult } from '../../support/command-here.js';
@@ -35,7 +37,7 @@ const dcache = (args: readonly string[], input: string | Buffer = ''): Promise<C
 
 async function expectExit(exitCode: number, args: readonly string[], input?: string | Buffer): Promise<string> {
   const result = await dcache(args, input);
-  expect(result.exitCode, result.stderr).toBe(exitCode);
+  expect(result.exitCode, result.stdout + result.stderr).toBe(exitCode);
   return result.stdout + result.stderr;
 }
 
@@ -125,6 +127,38 @@ for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
     }
     expect(await expectExit(2, ['kv', 'load', join(aof, 'appendonly.aof.2.base.rdb')])).toContain('only one part');
   });
+
+  test.skipIf(program === undefined)(
+    `stream values whose encoding depends on the server go to ${name} and back`,
+    async () => {
+      const flags = ['--enable-debug-command', 'yes'];
+      const server = await startRedisServers(0, new AbortController().signal, undefined, flags, program);
+      const url = `redis://127.0.0.1:${server.ports[0]}`;
+      const other = new Redis(url, { retryStrategy: () => null });
+      onTestFinished(async () => {
+        other.disconnect();
+        await server.stop();
+      });
+      const content = ['f'.repeat(16_378), 'v'.repeat(2_097_146), 'next', 'w'.repeat(16_378)];
+      const isIntact = async (redis: Redis): Promise<boolean> =>
+        String(await redis.xrevrange('s', '+', '-')) === String(['1-1', content]);
+      await target.xadd('s', '1-1', ...content);
+      await expectExit(0, ['migrate', '--to', url]);
+      expect([await isIntact(other), await other.dbsize()]).toEqual([true, 1]);
+
+      await other.save();
+      const [, directory = ''] = (await other.call('config', 'get', 'dir')) as string[];
+      const file = join(directory, 'dump.rdb');
+      await expectExit(0, ['restore', file, '--replace']);
+      expect(await isIntact(target)).toBe(true);
+
+      const format = { redis8: 'redis8.8', valkey: 'valkey9.1' }[name] ?? 'redis7';
+      const output = await expectExit(0, ['backup', file, '--rdb-format', format]);
+      expect(output.includes('s: it is saved, but crashes')).toBe(format === 'redis7');
+      await other.call('debug', 'reload', 'nosave');
+      expect(await isIntact(other)).toBe(true);
+    },
+  );
 }
 
 test('existing keys need a flag, and survive a damaged file', async () => {
@@ -209,6 +243,37 @@ test('without a Redis port, an AOF deletes nothing, and functions are an omissio
   const file = fileOf(rdbOf(['\xf5\x0e#!lua name=lib']));
   expect(await expectExit(6, ['restore', file, '--merge', ...at])).toContain('--allow function');
   await expectExit(0, ['kv', 'load', file, ...at]);
+});
+
+test('a hash that is evicted between two of its writes is deleted, and fails the import', async () => {
+  const fields = Array.from({ length: 40 }, (_, i) => ({ name: Buffer.of(i), value: Buffer.alloc(60_000) }));
+  const writing = withClient({ endpoints: cluster.endpoints.join(','), timeout: '10s' }, (client) => {
+    const requester = client['requester'];
+    const execute = requester.execute.bind(requester);
+    vi.spyOn(requester, 'execute').mockImplementationOnce(async (...args) => {
+      const reply = await execute(...args);
+      await target.del('h');
+      return reply;
+    });
+    return new RecordWriter(client).write({ key: Buffer.from('h'), value: Buffer.of(), ttlMs: undefined, fields });
+  });
+  await expect(writing).rejects.toThrow('h was evicted or changed');
+  expect(await target.exists('h')).toBe(0);
+});
+
+test('keys that are evicted meanwhile are counted and named, and fail unless that is allowed', async () => {
+  await run(target, ['config set maxmemory 24mb maxmemory-policy allkeys-lru']);
+  onTestFinished(async () => void (await run(target, ['config set maxmemory 0 maxmemory-policy noeviction'])));
+  const keys = 1_500;
+  const file = fileOf(rdbOf(Array.from({ length: keys }, (_, i) => `\0\x04${keys + i}\x7f\xff${'v'.repeat(16_383)}`)));
+  const { omissions } = JSON.parse(await expectExit(6, ['restore', file, '--json'])) as {
+    omissions: [{ kind: string; count: number; named: { key: string }[] }];
+  };
+  const [{ kind, count, named }] = omissions;
+  expect([kind, named.length]).toEqual(['eviction', 20]);
+  expect(count).toBeLessThanOrEqual(keys - (await target.dbsize()));
+  expect(await target.exists(named.map(({ key }) => key))).toBe(0);
+  expect(await expectExit(0, ['kv', 'load', file, '--strict', '--allow', 'eviction'])).toContain('(eviction)');
 });
 
 test('a restore survives the death of a node', async () => {
