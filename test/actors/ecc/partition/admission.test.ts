@@ -127,7 +127,7 @@ test('a refusal names only ways out that there are', () => {
   primary.memory.pressure = 'full';
   primary.memory.heardAtMs = LONG_MS;
   expect(refusal({ ...SET, value: new Uint8Array(2 * LARGEST_BYTES) })).toMatch(
-    /on all nodes, or split it over .* keys$/,
+    /maxmemory SIZE\), or split it over .* keys$/,
   );
   primary.store.cap.policy = 'noeviction';
   expect(refusal(SET)).toMatch(/, or delete keys, or choose an eviction policy$/);
