@@ -50,6 +50,7 @@ import {
   type RestartNodeRequest,
   type AwaitRegistryRequest,
   type ChangeRegistryRequest,
+  type ChangeSettingsRequest,
   type SetPersistRequest,
   type StopClusterRequest,
   type ScrubRequest,
@@ -200,6 +201,12 @@ export class ClientServer {
       })),
       setPersist: cluster('set-persist', 'admin', async ({ persist }: SetPersistRequest) => {
         await admin.setPersist(persist);
+        return {};
+      }),
+      changeSettings: cluster('change-settings', 'admin', async ({ changes }: ChangeSettingsRequest) => {
+        // A new cluster is about to get the version that has them.
+        await this.service.untilFeature('liveSettings');
+        await admin.changeSettings(changes);
         return {};
       }),
       changeRegistry: cluster('change-registry', 'admin', async ({ entries, ...rest }: ChangeRegistryRequest) => {
@@ -376,7 +383,7 @@ function writeGroup(group: MapReport['groups'][number]): MapResponse['groups'][n
 
 /** Converts a node's activity to its message. Clients use the message directly, since its type is compatible. */
 function writeActivity(activity: NodeActivity): NodeActivityResponse {
-  const { nodeId, nowMs, samples, slow, busiest, spanning, largest, clients, events } = activity;
+  const { nodeId, nowMs, samples, slow, busiest, spanning, largest, clients, events, evicted } = activity;
   return {
     nodeId,
     nowMs,
@@ -384,6 +391,7 @@ function writeActivity(activity: NodeActivity): NodeActivityResponse {
     slow: slow.map((request) => ({ ...request })),
     spanning: spanning.map((key) => ({ ...key })),
     busiest: busiest.map((key) => ({ ...key })),
+    evicted: evicted && { ...evicted, named: [...evicted.named] },
     largest: largest.map((value) => ({ ...value })),
     clients: clients.map((client) => ({ ...client })),
     events: events.map((event) => ({ ...event })),

@@ -14,7 +14,7 @@ import type { MapExpiry } from '../migrate/rewrite-expiry.js';
 import { BATCH_BYTES, BATCH_RECORDS } from '../records/read-records.js';
 import { type KvRecord, type RecordBatch, withRelativeExpiry } from '../records/record.js';
 import { setRecords } from '../records/set-records.js';
-import { counted, type LeftOut } from '../redis-source/left-out.js';
+import { counted, type LeftOut } from '../../base/left-out.js';
 import { fetchReport } from '../report-source.js';
 
 export interface LoadOptions {
@@ -32,6 +32,8 @@ export interface LoadOptions {
 export interface Loaded {
   readonly loaded: number;
   readonly expired: number;
+  /** The sources of the function libraries. */
+  readonly libraries: readonly Buffer[];
   readonly aux: ReadonlyMap<string, Buffer>;
   /** The bytes that were read beyond the checksum. */
   readonly rest: Buffer;
@@ -91,7 +93,7 @@ export async function loadRdb(input: AsyncIterator<Buffer>, options: LoadOptions
     }),
   );
   await loadLibraries(libraries, options);
-  return { ...counts, aux: reader.aux, rest: reader.rest };
+  return { ...counts, libraries, aux: reader.aux, rest: reader.rest };
 }
 
 export async function loadLibraries(

@@ -9,6 +9,7 @@
  */
 import type { PartitionStore } from '../segments/partition-store.js';
 import { segmentCharge } from '../segments/segment.js';
+import type { EvictionPolicy } from './eviction-policy.js';
 
 /**
  * The maximum share of the segment budget that live records may fill, excluding the two open segments and the one
@@ -30,18 +31,16 @@ const INDEX_BYTES_PER_ENTRY = 12;
 const INDEX_SLACK_BYTES = 64 * 1024;
 const INDEX_FIXED_BYTES = 4096;
 
-export const POLICIES = ['noeviction', 'lru', 'ttl'] as const;
-export type EvictionPolicy = (typeof POLICIES)[number];
-
-export function isEvictionPolicy(text: string): text is EvictionPolicy {
-  return (POLICIES as readonly string[]).includes(text);
-}
-
 /** A store's memory limit and eviction policy. */
 export interface MemoryRules {
   /** The limit on everything that is counted, or Infinity for no limit. */
   readonly maxBytes: number;
   readonly policy: EvictionPolicy;
+  /**
+   * In ecc mode, how far a resync may exceed `maxBytes`. It is defined once a limit has been set at run time, because
+   * the cluster may then hold more than the limit allows. It is not logged.
+   */
+  readonly ceilingBytes?: number | undefined;
   /**
    * With `lru`, multi-record values stay while they are in use (evictor.ts). This is a flag because replicas must
    * decide alike, and those of release 0.2.0 lack the behaviour.
@@ -85,6 +84,8 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
  * (replication/node-memory.ts), so a store only has to ask what cleaning may do.
  */
 export interface SharedMemory {
+  /** The node's eviction policy, which may change at any time. */
+  readonly policy: EvictionPolicy;
   /** Whether memory is so low on some node that cleaning should run ahead of need. */
   readonly isTight: boolean;
   /** Whether so much memory is free that cleaning may be deferred. */
@@ -102,7 +103,6 @@ export interface SharedMemory {
 }
 
 export class MemoryCap {
-  policy: EvictionPolicy = 'noeviction';
   /** See `MemoryRules.keepsLarge`. */
   keepsLarge = false;
   /** See `MemoryRules.knowsCollections`. */
@@ -118,6 +118,7 @@ export class MemoryCap {
   isOfNode = false;
   private readonly store: PartitionStore;
   private limit = Infinity;
+  private ownPolicy: EvictionPolicy = 'noeviction';
   /**
    * While usage exceeds a lowered memory limit, the lowest usage since the limit was lowered; otherwise 0. The new
    * limit is approached gradually with subsequent writes, not in one long pause.
@@ -127,6 +128,15 @@ export class MemoryCap {
 
   constructor(store: PartitionStore) {
     this.store = store;
+  }
+
+  /** A store that shares its node's memory goes by the node's policy. */
+  get policy(): EvictionPolicy {
+    return this.shared?.policy ?? this.ownPolicy;
+  }
+
+  set policy(policy: EvictionPolicy) {
+    this.ownPolicy = policy;
   }
 
   /** The memory limit in bytes, or Infinity if there is none. */

@@ -13,9 +13,10 @@ import { formatByName, readBatches } from '../../records/read-records.js';
 import { FORMATS, type RecordFormat, type Tell } from '../../records/fields.js';
 import { setRecords } from '../../records/set-records.js';
 import { isUrl, parseRedisAddress, type RedisAddress } from '../../redis-source/address.js';
-import { counted, LeftOut } from '../../redis-source/left-out.js';
+import { counted, LeftOut } from '../../../base/left-out.js';
 import { RedisSource } from '../../redis-source/redis-source.js';
 import { fetchReport } from '../../report-source.js';
+import { watchEvictions } from '../../restore/evictions.js';
 import { type Input, type InputFile, isPipe, openInput, sizeOf } from '../../restore/redis-files.js';
 import { type Restored, restoreFiles } from '../../restore/restore-files.js';
 
@@ -36,9 +37,9 @@ export default class KvLoad extends BaseCommand {
     'redis://[[user]:password@]host[:port][/database], or rediss:// for TLS. With a database number, only ' +
     'that database is copied, into database 0. The password can also be in REDISCLI_AUTH, which keeps it out ' +
     'of the process list. Other types are counted and skipped. The source keeps serving; writes during the ' +
-    'import may or may not be copied.\n\nIf data is left out or changed, or a dump is truncated, the exit code is 6 ' +
-    'unless --allow names the kind. Module types, keys over a limit, NULL values and unknown columns are ' +
-    'only reported, unless --strict is given.';
+    'import may or may not be copied.\n\nIf data is left out or changed, the exit code is 6 ' +
+    'unless --allow names the kind. Module types, keys over a limit, NULL values, unknown columns and the missing ' +
+    'lines of a dump are only reported, unless --strict is given.';
   static override examples = [
     '<%= config.bin %> kv load fruit.jsonl',
     '<%= config.bin %> kv load fruit.csv nuts.csv --ttl 1h',
@@ -62,7 +63,7 @@ export default class KvLoad extends BaseCommand {
       env: 'DCACHE_ENCODING',
       helpValue: 'NAME',
     }),
-    strict: Flags.boolean({ description: 'fail for every omission that --allow does not name' }),
+    strict: Flags.boolean({ description: 'fail for every omission or eviction that --allow does not name' }),
     ...allowFlag,
   };
 
@@ -83,11 +84,13 @@ export default class KvLoad extends BaseCommand {
       const progress = await startProgress(total, showsProgress);
       add(await withClient(flags, (client) => setRecords(client, supported(batches, flags), ttlMs, progress)));
     };
-    const finish = (leftOut: LeftOut, isOfRedis: boolean): object => {
+    const reportEvictions = flags.strict ? await watchEvictions(flags) : undefined;
+    const finish = async (leftOut: LeftOut, isOfRedis: boolean): Promise<object> => {
+      await reportEvictions?.(leftOut);
       const result = this.report(sum, (performance.now() - startedAtMs) / 1000, notes);
       for (const line of leftOut.lines()) this.log(line);
       leftOut.check(flags.allow, !flags.strict, result);
-      return isOfRedis ? { ...result, ...leftOut.toJSON() } : result;
+      return isOfRedis || flags.strict ? { ...result, ...leftOut.toJSON() } : result;
     };
     const url = sources.find(isUrl);
     if (url === undefined) {
@@ -125,7 +128,7 @@ export default class KvLoad extends BaseCommand {
         leftOut: source.leftOut,
       });
       source.reportHidden();
-      return finish(source.leftOut, true);
+      return await finish(source.leftOut, true);
     } finally {
       source.close();
     }
