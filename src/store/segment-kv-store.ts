@@ -73,6 +73,7 @@ export class SegmentKvStore implements KvStore {
     nextVersion: () => this.lastVersion + 1,
     onWritten: (version) => (this.lastVersion = version),
     onHit: () => this.markAsRead(),
+    logsRequests: true,
   });
   private readonly uploads = new Uploads();
   private readonly packing: LoggedPacking;

@@ -126,6 +126,8 @@ export interface ValueKeys {
 export interface StoreKeys extends ValueKeys {
   /** The current store. */
   readonly segments: SegmentStore;
+  /** Whether the log holds requests, as in raft mode, rather than the records that they write. */
+  readonly logsRequests: boolean;
   /** Records that a get has found the value that `segments.entry` describes. */
   onHit(): void;
   /**

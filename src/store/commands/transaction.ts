@@ -25,6 +25,9 @@ const KIND_AT_INDEX = 21;
 /** A prefix of either other kind in a transaction that may use the memory reserve, from cluster version 7 on. */
 const KIND_WITH_RESERVE = 22;
 
+/** So many pages or buckets of the usual sizes stay below `maxHashChangeBytes`. */
+const MOST_UNPRICED_FIELDS = 4096;
+
 export const transaction = {
   kinds: [KIND, KIND_AT_INDEX, KIND_WITH_RESERVE],
   check(request) {
@@ -60,7 +63,7 @@ export const transaction = {
     if (refusal !== undefined) return refusal;
     const answered = requests.reduce((sum, request) => sum + fieldsAnswered(keys, request), 0);
     if (answered > LIMITS.maxTransactionBytes) return tooMuch(`return ${answered} bytes`);
-    const { bytes, growth, overflowBytes } = costOfRuns(keys.segments, requests);
+    const { bytes, growth, overflowBytes } = costOfRuns(keys.segments, needsDryRun(keys, requests) ? requests : []);
     if (bytes - overflowBytes > LIMITS.maxHashChangeBytes || bytes > LIMITS.maxLargeChangeBytes) {
       const told = `the transaction may write ${bytes} bytes of hash buckets, at most ${LIMITS.maxHashChangeBytes} are allowed`;
       return rejected('VALUE_TOO_LARGE', `${told}; nothing was changed`);
@@ -115,6 +118,21 @@ export const transaction = {
     return atIndex === undefined ? decoded : { ...decoded, atIndex, ...(lastDeletes.length > 0 && { lastDeletes }) };
   },
 } satisfies WriteCommand<RequestOf<'transaction'>>;
+
+/**
+ * Returns whether the records that the changes write must be priced first, which takes half as long as writing them.
+ * The price matters for a log of records, under a memory limit, and to replicas before cluster version 9.
+ */
+function needsDryRun({ logsRequests, segments: { cap } }: StoreKeys, requests: readonly KeyRequest[]): boolean {
+  if (!logsRequests || cap.isLimited || !cap.hasLargeElements) return true;
+  let fields = 0;
+  for (const request of requests) {
+    if (request.type !== 'change-hash') continue;
+    if (request.change.type !== 'edit') return true;
+    fields += request.change.fields.length + request.change.names.length;
+  }
+  return fields > MOST_UNPRICED_FIELDS;
+}
 
 /**
  * Returns the requests that count towards the limits. Trailing deletes write and return nothing, and a script may have

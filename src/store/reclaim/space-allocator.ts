@@ -32,8 +32,8 @@ export interface SpaceAllocatorDeps {
 
 export class SpaceAllocator {
   private readonly deps: SpaceAllocatorDeps;
-  /** Set while writes that were admitted together are in progress. */
-  private isPromised = false;
+  /** Set while writes that were admitted together are in progress. Only `asPromised` changes it. */
+  isPromised = false;
 
   constructor(deps: SpaceAllocatorDeps) {
     this.deps = deps;
