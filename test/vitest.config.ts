@@ -3,17 +3,21 @@ import { BUILT_FILES, compiledSources } from './support/compiled-sources.js';
 import { TRIES_ALL } from './support/effort.js';
 import { LongestFirst } from './support/longest-first.js';
 
-/** What takes too long for every change: whole clusters of processes, but for one scene of each mode and Redis' clients, and some hundred simulated ones. */
+/** Only `npm test -- --all` runs these: most tests with clusters of processes, large data or hundreds of simulated runs. */
 const LONG = [
   'test/process/!(ecc-serving|failover).test.ts',
   'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
-  'test/redis-clients/{bad-input,cluster-clients,consumers,databases,failover,large-commands,large-strings,load,lua-of-redis,migrate,sentinel-clients,transactions,write-order}.test.ts',
+  'test/redis-clients/{bad-input,cluster-clients,cluster-state,consumers,cross-partition,databases,failover,large-commands,large-strings,load,lua-of-redis,migrate,replies,sentinel-clients,transactions,write-order}.test.ts',
   'test/redis-clients/differential/differential.test.ts',
   'test/redis-clients/matrix/matrix.test.ts',
-  'test/redis/collections/{backlog,large-collections}.test.ts',
+  'test/redis/collections/{backlog,large-collections,large-elements}.test.ts',
   'test/simulator/{directed/scenarios,many-seeds,minimize/minimize}.test.ts',
   'test/docs/{client-failover,code-blocks}.test.ts',
   'test/deploy/recipes.test.ts',
+  'test/cli/restore/restore.test.ts',
+  'test/bench/report/screenshots.test.ts',
+  'test/bin/developer-programs.test.ts',
+  'test/replication/{transfer,write}-deaths.test.ts',
   'test/actors/ecc/memory-{cap,reclaim}.test.ts',
 ];
 
