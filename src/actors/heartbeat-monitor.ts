@@ -27,6 +27,7 @@ import type { ReadState } from '../raft/ready.js';
 import { CompanionTimer } from './control/companion-timer.js';
 import type { EccOptions } from './control/control-options.js';
 import { DataLosses } from './control/ecc/data-losses.js';
+import type { WorkerLocations } from '../cluster/membership/machines.js';
 import { NodeDrains } from './control/membership/node-drains.js';
 import { encodeContactContext, sequenceOfContactContext } from './control/raft/read-context.js';
 import type { RaftStateMachine } from './raft-state-machine.js';
@@ -48,6 +49,7 @@ export interface HeartbeatMonitorDeps {
   readonly dictionaries: () => Dictionaries;
   /** Returns the members of the cluster. */
   readonly members: () => readonly NodeId[];
+  readonly workers?: (() => WorkerLocations) | undefined;
   readonly clusterVersion: () => number;
   /**
    * Returns whether the cluster is founded and this node has applied all committed entries, including one of this term.
@@ -99,6 +101,7 @@ export class HeartbeatMonitor {
       term: deps.term,
       patience: deps.raft.patience,
       members: deps.members,
+      workers: deps.workers,
       clusterVersion: deps.clusterVersion,
     });
     const shared = { monitor: this.observer, scheduler, map: deps.map, onAsked: () => this.maybePropose() };

@@ -131,6 +131,8 @@ export function describeService(state: ServiceState): string {
     case 'founding':
       return `initializing the cluster (${founders(state)})`;
     case 'too-few-nodes':
+      if (state.up >= state.needed)
+        return `not serving; ${state.up} of ${state.nodes} nodes up, but too few of them vote`;
       return `not serving; ${state.up} of ${state.nodes} nodes up, ${state.needed} needed`;
     case 'lost':
       return (

@@ -8,13 +8,14 @@ import type { Registry } from './membership/registry.js';
 
 /**
  * The role of a node. `starting` means that it is looking for the other nodes, and `joining` that it is asking an
- * existing cluster for admission. A `learner` receives everything but does not vote yet. `removed` means that the
- * cluster has permanently removed the node.
+ * existing cluster for admission. A `learner` receives everything but does not vote yet, and a `worker` is a learner
+ * that never will (I49). `removed` means that the cluster has permanently removed the node.
  */
 export type NodeRole =
   | 'starting'
   | 'joining'
   | 'learner'
+  | 'worker'
   | 'follower'
   | 'pre-candidate'
   | 'candidate'
@@ -42,7 +43,7 @@ export interface ClusterView {
   readonly needed: number;
   /** How many of those nodes are up as far as this node can tell, including itself. */
   readonly up: number;
-  /** The ids of the counted nodes that are down. */
+  /** The ids of the counted nodes that are down and, in ecc mode, of the learners that are. */
   readonly missing: readonly string[];
   /** The version of the formats that the cluster writes; see cluster-version.ts. */
   readonly clusterVersion: number;

@@ -87,6 +87,8 @@ export const FEATURE_VERSIONS = {
   expiringCounts: 9,
   /** Every node follows the settings in the registry, and has the policy `volatile-lru`. */
   liveSettings: 9,
+  /** Every leader chooses voters by machine and zone (cluster/membership/machines.ts). */
+  workers: 9,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

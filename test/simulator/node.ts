@@ -9,6 +9,7 @@ import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { foundersDigest, PEER_PROTOCOL, type Founder } from '../../src/cluster/membership/node-identity.js';
 import { WallClock } from './clock.js';
 import type { SimDisk } from './disk.js';
+import { locationOf } from './ecc/sim-locations.js';
 import { Life, type LifeWorld } from './life.js';
 import type { Machine } from './machines.js';
 
@@ -92,6 +93,7 @@ export class SimNode {
         controlAddress: this.controlAddress,
         clientAddress: this.clientAddress,
         httpAddress: '',
+        ...locationOf(this.host, this.world.parameters),
         ...this.world.mode.speaker(this.machine.addresses.dataListen),
       },
       founders,

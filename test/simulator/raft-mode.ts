@@ -224,10 +224,14 @@ export class RaftMode implements SimMode {
   }
 }
 
-/** Why the node does not follow `leader` as a voter; undefined when it does, or is the leader. */
-export function followingProblem({ life }: SimNode, leader: SimNode): string | undefined {
+/**
+ * Why the node does not follow `leader` as a voter; undefined when it does, or is the leader.
+ * @param seats The number of voters at which the other nodes stay learners. By default, all nodes vote.
+ */
+export function followingProblem({ life }: SimNode, leader: SimNode, seats = Infinity): string | undefined {
   const view = life?.view;
   if (view === undefined) return 'does not run';
-  if (view.role !== 'leader' && view.role !== 'follower') return `is ${view.role}`;
+  const isSpare = view.voters.length === seats && (view.role === 'learner' || view.role === 'worker');
+  if (view.role !== 'leader' && view.role !== 'follower' && !isSpare) return `is ${view.role}`;
   return view.leader === leader.life?.view?.raftId ? undefined : `follows ${view.leader}`;
 }

@@ -3,6 +3,8 @@ import type { NodeId } from '../../src/base/ids.js';
 import { NULL_LOGGER, type Logger } from '../../src/base/log.js';
 import { Prng } from '../../src/base/prng.js';
 import { defaultFounders } from '../../src/cluster/default-layout.js';
+import { isAdditionalWorker } from '../../src/cluster/membership/machines.js';
+import type { ClusterView } from '../../src/cluster/view.js';
 import type { Founder } from '../../src/cluster/membership/node-identity.js';
 import type { ControlMessage } from '../../src/actors/control/control-message.js';
 import type { ControlEvent } from '../../src/actors/control/events.js';
@@ -13,6 +15,7 @@ import { DatabaseWatch } from './databases.js';
 import { DiscoveryWatch } from './discovery-watch.js';
 import { SimDisk } from './disk.js';
 import { EccMode } from './ecc/ecc-mode.js';
+import { founderCount, locationOf } from './ecc/sim-locations.js';
 import { ExpiryWatch } from './expiry-watch.js';
 import { QueueClients } from './queues/queue-clients.js';
 import { TransactionClients } from './transaction-clients.js';
@@ -104,7 +107,7 @@ export class World implements LifeWorld {
     const evicts = parameters.memoryRules.some(({ policy }) => policy !== 'noeviction');
     const mayBeMissed = evicts || parameters.ecc?.loss !== undefined;
     this.twins = new TwinWatch(mayBeMissed, (invariant, details) => this.invariants.fail(invariant, details));
-    this.invariants = new Invariants(parameters.nodes, () => this.time.nowMs);
+    this.invariants = new Invariants(founderCount(parameters), () => this.time.nowMs);
     this.network = new Network(this.time, this.prng.fork(), parameters.network, this.faults);
     const { ecc } = parameters;
     this.reach = new Reach(ecc === undefined ? 'raft' : 'ecc');
@@ -216,6 +219,7 @@ export class World implements LifeWorld {
       case 'view': {
         const { role, term, leader, up, size, members, voters } = event.view;
         this.trace.record(nowMs, host, 'view', role, term, leader, `${up}/${size}`, members.length, voters.join());
+        this.checkVoters(event.view);
         return;
       }
       case 'committed':
@@ -279,9 +283,18 @@ export class World implements LifeWorld {
     this.discovery.onEnded(host);
   }
 
+  private checkVoters({ members, voters }: ClusterView): void {
+    for (const { nodeId, raftId } of members) {
+      if (voters.includes(raftId) && isAdditionalWorker(nodeId, locationOf(nodeId, this.parameters)))
+        this.invariants.fail('I49: a machine has one voter', `the additional worker ${nodeId} votes`);
+    }
+  }
+
   /** The nodes where they are now, or will be when they are started again. */
   private founders(): Founder[] {
-    return this.nodes.map(({ host, controlAddress }) => ({ nodeId: host as NodeId, controlAddress }));
+    return this.nodes
+      .slice(0, founderCount(this.parameters))
+      .map(({ host, controlAddress }) => ({ nodeId: host as NodeId, controlAddress }));
   }
 
   private newDisk(prng: Prng): SimDisk {

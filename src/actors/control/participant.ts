@@ -10,6 +10,7 @@ import { DcacheError } from '../../base/errors.js';
 import { MAX_TIMEOUT_FACTOR } from '../../base/adaptive-timeout.js';
 import type { Prng } from '../../base/prng.js';
 import type { DataReport } from '../../cluster/leases/heartbeat.js';
+import type { WorkerLocations } from '../../cluster/membership/machines.js';
 import { foundersAsMembers } from '../../cluster/membership/members.js';
 import type { NodeIdentity } from '../../cluster/membership/node-identity.js';
 import type { Users } from '../../cluster/users/users.js';
@@ -108,7 +109,8 @@ export class Participant {
       emit: (view) => deps.emit({ type: 'discovery', view }),
     });
     const raftHeartbeatMs = tickMs * heartbeatTicks;
-    if (ecc !== undefined) this.ecc = new EccControl({ ...deps, ecc, speaker, raft: this.raft, raftHeartbeatMs });
+    const workers = (): WorkerLocations => this.membership.workerLocations;
+    if (ecc !== undefined) this.ecc = new EccControl({ ...deps, ecc, speaker, raft, raftHeartbeatMs, workers });
   }
 
   stop(): void {

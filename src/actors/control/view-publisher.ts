@@ -2,6 +2,7 @@
  * Publishes the ClusterView to the main thread whenever it changes. Callers invoke `tell` when something may have
  * changed, and the view's inputs are read at that point.
  */
+import { isAdditionalWorker } from '../../cluster/membership/machines.js';
 import type { Founder, NodeIdentity } from '../../cluster/membership/node-identity.js';
 import { type ClusterView, majorityOf, type NodeRole, sameView } from '../../cluster/view.js';
 import type { SoftState } from '../../raft/ready.js';
@@ -119,7 +120,7 @@ function scarcest(deps: ViewDeps): Presence {
   const votes = presenceOf(confState.voters, majorityOf(confState.voters.length), deps);
   if (ecc === undefined) return votes;
   const nodes = presenceOf([...confState.voters, ...confState.learners], ecc.k, deps);
-  return nodes.up - nodes.needed <= votes.up - votes.needed ? nodes : votes;
+  return nodes.up - nodes.needed <= votes.up - votes.needed ? nodes : { ...votes, missing: nodes.missing };
 }
 
 /** @param raftIds A node that has lost its disk may appear under two ids, one of which is up. */
@@ -141,7 +142,7 @@ function roleOf({ speaker, softState, confState, founding, members }: ViewDeps):
   if (founding !== undefined) return founding.joining ? 'joining' : 'starting';
   const { raftId } = speaker;
   if (confState.voters.includes(raftId) || confState.votersOutgoing.includes(raftId)) return softState.role;
-  if (confState.learners.includes(raftId)) return 'learner';
+  if (confState.learners.includes(raftId)) return isAdditionalWorker(speaker.nodeId, speaker) ? 'worker' : 'learner';
   // A raft id below nextRaftId has been given out as far as this node has read the log; not to be in force means removed.
   return raftId < members.nextRaftId ? 'removed' : 'joining';
 }

@@ -61,6 +61,7 @@ import {
 import { planReplacement } from '../placement/replacement-plan.js';
 import { mayGoOnFromDisks, planResume, planUndo, primariesToDisplace } from '../loss/resume-plan.js';
 import { successorOf } from '../loss/saved-copies.js';
+import { lacksWorkers, machinesOf } from '../membership/machines.js';
 import { inZoneOrder } from '../placement/zones.js';
 
 /**
@@ -144,7 +145,8 @@ export function planLetGo(
 function planCreation(observed: Observations): MapCommand | undefined {
   const { k, m } = observed.code;
   const nodeIds = sortedNodeIds([...observed.nodes.keys()].filter((nodeId) => isAlive(observed, nodeId)));
-  if (nodeIds.length < k + m || mayMoreCome(observed)) return undefined;
+  const machines = new Set(nodeIds.map(machinesOf(observed.workers)));
+  if (machines.size < k + m || mayMoreCome(observed)) return undefined;
   const perNode = groupsPerNode(observed, nodeIds, k + m);
   return {
     type: 'create-groups',
@@ -165,7 +167,7 @@ function groupsPerNode({ nodes, groupsPerNode: most }: Observations, nodeIds: re
 }
 
 /**
- * Returns whether another founder may still appear, or may still report its shard capacity, which nodes of release
+ * Returns whether another founder or worker may still appear, or may still report its shard capacity, which nodes of release
  * 0.1.0 never do.
  */
 function mayMoreCome(observed: Observations): boolean {
@@ -173,7 +175,7 @@ function mayMoreCome(observed: Observations): boolean {
   const hasCome = (nodeId: NodeId): boolean => {
     return isAlive(observed, nodeId) && (nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0) > 0;
   };
-  if (members.every(hasCome)) return false;
+  if (members.every(hasCome) && !lacksWorkers(observed.workers)) return false;
   // How many groups there are is for life: nobody is passed over whose main thread has only not come to say anything.
   const isAboutToSpeak = [...nodes].some(
     ([nodeId, { heartbeat }]) => isAlive(observed, nodeId) && heartbeat.freeBytes === 0 && heartbeat.mostPlaces === 0,

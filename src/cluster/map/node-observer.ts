@@ -4,6 +4,7 @@
  * learns that it is the leader.
  */
 import type { Incarnation, NodeId } from '../../base/ids.js';
+import type { WorkerLocations } from '../membership/machines.js';
 import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../../base/adaptive-timeout.js';
 import { type ClusterMap, EMPTY_MAP, type Group } from './cluster-map.js';
 import type { Code } from '../code-layout.js';
@@ -74,6 +75,7 @@ export interface NodeObserverDeps {
   readonly replaceAfterMs: number;
   /** Returns the nodes that belong to the cluster. An empty list means that they are not known. */
   readonly members: () => readonly NodeId[];
+  readonly workers?: (() => WorkerLocations) | undefined;
   readonly clusterVersion: () => number;
 }
 
@@ -83,6 +85,7 @@ export class NodeObserver {
   private readonly groupsPerNode: number;
   private readonly lossPolicy: LossPolicy;
   private readonly replaceAfterMs: number;
+  private readonly workers: NodeObserverDeps['workers'];
   private readonly members: () => readonly NodeId[];
   private readonly clusterVersion: () => number;
   private readonly moves = new MoveAttempts();
@@ -115,6 +118,7 @@ export class NodeObserver {
     this.lossPolicy = deps.lossPolicy;
     this.replaceAfterMs = deps.replaceAfterMs;
     this.members = deps.members;
+    this.workers = deps.workers;
     this.clusterVersion = deps.clusterVersion;
     this.leadsSinceMs = deps.leadsSinceMs;
     this.awakeSinceMs = deps.leadsSinceMs;
@@ -334,6 +338,7 @@ export class NodeObserver {
       code: this.code,
       groupsPerNode: this.groupsPerNode,
       members: this.members(),
+      workers: this.workers?.(),
       clusterVersion: this.clusterVersion(),
       replaceAfterMs: this.replaceAfterMs,
       movesBarredUntilMs: this.moves.barredUntilMs,

@@ -9,6 +9,7 @@ import { quietAfterElectionMs, type EccTimings } from '../leases/ecc-timings.js'
 import type { GroupEpoch, Heartbeat } from '../leases/heartbeat.js';
 import { leaseEndMs, type Lease, type LetGoRequest } from '../leases/lease-ledger.js';
 import type { LossPolicy } from '../loss/losses.js';
+import type { WorkerLocations } from '../membership/machines.js';
 
 export interface NodeObservation {
   /** The newest incarnation that has sent a heartbeat. */
@@ -60,6 +61,8 @@ export interface Observations {
   readonly groupsPerNode: number;
   /** The nodes that belong to the cluster. Any other node that a group still names was permanently removed. */
   readonly members: readonly NodeId[];
+  /** The members that are workers, as far as this node has seen their handshakes. */
+  readonly workers?: WorkerLocations | undefined;
   /** The version of the formats and rules that all nodes support (cluster-version.ts). */
   readonly clusterVersion: number;
   /** How long a node may be silent before its shard positions are reassigned; 0 means forever. */

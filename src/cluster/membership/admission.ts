@@ -14,6 +14,8 @@
  * (docs/internals/raft.md).
  */
 import type { RaftId } from '../../base/ids.js';
+import { featuresOf } from '../../compat/features.js';
+import { isAdditionalWorker } from './machines.js';
 import type { Founder, NodeIdentity } from './node-identity.js';
 import { refusePeer, type PeerRefusal } from './node-identity.js';
 import { majorityOf } from '../view.js';
@@ -50,6 +52,12 @@ export function decideAdmission(
     if (refusal !== undefined) return { type: 'refused', refusal };
   }
   const members = others.filter(({ speaker }) => speaker.clusterId !== '');
+  // A leader of an earlier release would give this worker a vote (I49 b).
+  const knowsWorkers = members.some(({ speaker }) => featuresOf(speaker.clusterVersion).workers);
+  if (isAdditionalWorker(self.nodeId, self) && members.length > 0 && !knowsWorkers) {
+    const message = `${self.nodeId} joins once every member runs release 0.4.0 or later`;
+    return { type: 'refused', refusal: { code: 'CONFIG_INVALID', message } };
+  }
   if (members.length > 0) return { type: 'join', via: members.map(({ address }) => address) };
 
   const names = founders.map((founder) => founder.nodeId as string).sort();
@@ -58,6 +66,6 @@ export function decideAdmission(
   const up = names.length - missing.length;
   const needed = majorityOf(names.length);
   const place = names.indexOf(self.nodeId);
-  if (place < 0 || up < needed) return { type: 'wait', up, needed, missing };
+  if (place < 0 || isAdditionalWorker(self.nodeId, self) || up < needed) return { type: 'wait', up, needed, missing };
   return { type: 'found', raftId: (place + 1) as RaftId };
 }

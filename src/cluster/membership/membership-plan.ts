@@ -5,8 +5,9 @@
  *
  * A node joins as a learner under a Raft id that has never been used, and becomes a voter when it has caught up. The
  * same change removes the earlier Raft ids of its node id, so a dead voter is replaced in one step and the number of
- * voters never drops.
+ * voters never drops. A machine has one vote, and votes are spread over zones (docs/internals/raft.md, I49).
  */
+import { isAdditionalWorker, type Location } from './machines.js';
 import type { Member, Members } from './members.js';
 
 /** The maximum number of voters. More would only slow commits down, so further nodes stay learners. */
@@ -34,6 +35,8 @@ export interface MembershipObservation {
   readonly commit: number;
   /** The progress of the followers, including learners. */
   readonly progress: readonly PeerProgress[];
+  /** Returns where a member runs, or undefined if the leader has not seen its handshake. */
+  readonly locationOf: (raftId: number) => Location | undefined;
 }
 
 export interface MembershipChange {
@@ -48,7 +51,7 @@ const CAUGHT_UP_WITHIN = 512;
 
 export function planPromotion(members: Members, observed: MembershipObservation): MembershipChange | undefined {
   if (observed.joint) return undefined;
-  for (const learner of caughtUpLearners(members, observed)) {
+  for (const learner of candidates(members, observed, observed.voters)) {
     const replaced = idsOf(members, learner.nodeId).filter((id) => id !== learner.raftId);
     const votersAfter = observed.voters.filter((id) => !replaced.includes(id)).length + 1;
     if (votersAfter > mostVoters(members, observed)) continue;
@@ -76,7 +79,8 @@ export function planDemotion(
   const silent = observed.progress.filter(
     ({ raftId, silentMs: ms }) => observed.voters.includes(raftId) && ms >= silentMs,
   );
-  const successors = caughtUpLearners(members, observed).slice(0, silent.length);
+  const staying = observed.voters.filter((id) => !silent.some(({ raftId }) => raftId === id));
+  const successors = candidates(members, observed, staying).slice(0, silent.length);
   const mayGo = Math.max(0, observed.voters.length + successors.length - LEAST_VOTERS);
   const demoted = silent.slice(0, mayGo);
   if (demoted.length === 0) return undefined;
@@ -87,6 +91,50 @@ export function planDemotion(
     ],
     added: [],
   };
+}
+
+/** Plans to move one vote from the zone with the most voters to a zone with at least two fewer (I49 d). */
+export function planExchange(
+  members: Members,
+  observed: MembershipObservation,
+  leader: number,
+): MembershipChange | undefined {
+  const { voters, progress, joint } = observed;
+  const [learner] = candidates(members, observed, voters);
+  if (joint || learner === undefined) return undefined;
+  if ([...voters, learner.raftId].some((id) => zoneOf(observed, id) === '')) return undefined;
+  const followers = voters.filter((id) => id !== leader);
+  if (!followers.every((id) => progress.some(({ raftId, recentlyActive }) => raftId === id && recentlyActive)))
+    return undefined;
+  const votesAt = (raftId: number): number => votesInZoneOf(observed, voters, raftId);
+  const [crowded] = followers.sort((a, b) => votesAt(b) - votesAt(a));
+  if (crowded === undefined || votesAt(crowded) < votesAt(learner.raftId) + 2) return undefined;
+  return {
+    changes: [
+      { type: 'add-voter', id: learner.raftId },
+      { type: 'add-learner', id: crowded },
+    ],
+    added: [],
+  };
+}
+
+/** Returns the learners that may become voters now, beginning with the zones that have the fewest of `voters`. */
+function candidates(members: Members, observed: MembershipObservation, voters: readonly number[]): readonly Member[] {
+  const mayVote = ({ raftId, nodeId }: Member): boolean => {
+    const location = observed.locationOf(raftId);
+    return location !== undefined && !isAdditionalWorker(nodeId, location);
+  };
+  return caughtUpLearners(members, observed)
+    .filter(mayVote)
+    .sort((a, b) => votesInZoneOf(observed, voters, a.raftId) - votesInZoneOf(observed, voters, b.raftId));
+}
+
+function votesInZoneOf(observed: MembershipObservation, voters: readonly number[], raftId: number): number {
+  return voters.filter((id) => zoneOf(observed, id) === zoneOf(observed, raftId)).length;
+}
+
+function zoneOf({ locationOf }: MembershipObservation, raftId: number): string {
+  return locationOf(raftId)?.zone ?? '';
 }
 
 /**

@@ -9,6 +9,7 @@
 import { Fnv32 } from '../../base/fnv.js';
 import type { Mode, NodeId } from '../../base/ids.js';
 import { releaseOf } from '../cluster-version.js';
+import type { Location } from './machines.js';
 
 /**
  * The peer protocol number, which must not change: a node of release 0.1.0 refuses any other, which would prevent a
@@ -16,7 +17,7 @@ import { releaseOf } from '../cluster-version.js';
  */
 export const PEER_PROTOCOL = 2;
 
-export interface NodeIdentity {
+export interface NodeIdentity extends Location {
   readonly nodeId: NodeId;
   /** The Raft id, or 0 while the node has not been admitted to a cluster. */
   readonly raftId: number;

@@ -3,11 +3,11 @@
  * (docs/internals/replication.md, I17 to I19). It is pure, and is consulted last: missing nodes recover first, and a
  * move is never urgent.
  *
- * The cost of a layout is lowest when the holders of each group are spread evenly over zones and, with strictly lower
- * priority, when data positions, parity positions and their sum are spread evenly over nodes. Each position counts with
- * its weight, and the cost is the sum of the squares of the nodes' loads. A move is planned only if it lowers the cost
- * by at least {@link LEAST_GAIN}. The cost cannot fall forever, so the planner converges (I19) as long as the weights
- * are stable.
+ * The cost of a layout is lowest when the holders of each group are spread evenly over machines, then over zones and,
+ * with strictly lower priority, when data positions, parity positions and their sum are spread evenly over nodes.
+ * Each position counts with its weight, and the cost is the sum of the squares of the nodes' loads. A move is planned
+ * only if it lowers the cost by at least {@link LEAST_GAIN}. The cost cannot fall forever, so the planner converges
+ * (I19) as long as the weights are stable.
  */
 import type { NodeId } from '../../base/ids.js';
 import { type ClusterMap, type Group, shardPositionOf } from '../map/cluster-map.js';
@@ -15,11 +15,14 @@ import { featuresOf } from '../../compat/features.js';
 import { sortedNodeIds } from '../default-layout.js';
 import type { MapCommand } from '../map/map-commands.js';
 import { isAlive, isQuiet, type Observations } from '../map/observations.js';
+import { machinesOf } from '../membership/machines.js';
 import { mayTakeShards, shardPositionsHeld, shardCapacity } from './shard-counts.js';
 import { countInZone, zoneNumbers, zonesOf } from './zones.js';
 
 /** The gain of evening out a group's holders between two zones by one. It outweighs any balance between nodes. */
 const ZONE_GAIN = 1e9;
+/** The same gain between two machines with workers. It outweighs any balance between zones. */
+const MACHINE_GAIN = 1e11;
 /** The gain of draining a node, which outweighs all other gains. */
 const EMPTIED_GAIN = 1e14;
 /**
@@ -46,8 +49,10 @@ interface Taker {
   readonly slope: number;
 }
 
-/** The receivers in one zone, least loaded first. The list is never empty. */
+/** The receivers in one zone, least loaded first. The workers of each machine have a list of their own. */
 interface ZoneTakers {
+  /** Undefined for the nodes that are not workers. */
+  readonly machine: string | undefined;
   readonly zone: number;
   readonly takers: readonly [Taker, ...Taker[]];
 }
@@ -60,9 +65,10 @@ type Takers = Readonly<Record<Sort, readonly ZoneTakers[]>>;
  */
 interface Giver extends Record<Sort, number> {
   readonly zone: number;
+  readonly machine: string;
   readonly emptied: number;
 }
-const NOBODY: Giver = { zone: -1, data: 0, parity: 0, emptied: 0 };
+const NOBODY: Giver = { zone: -1, machine: '', data: 0, parity: 0, emptied: 0 };
 
 /** The part of a group that this module reads. */
 type Placed = Pick<Group, 'id' | 'holders' | 'joining'>;
@@ -103,6 +109,10 @@ export function moveReason(
   const from = holders[position];
   if (from === undefined) return 'its holder is down';
   if (observed.emptying.has(from)) return `${from} is to be removed`;
+  const machineOf = machinesOf(observed.workers);
+  const together = countInZone(holders, machineOf(from), machineOf);
+  if (together > countInZone(holders, machineOf(to), machineOf) + 1)
+    return `${together} holders of the group are workers of ${machineOf(from)}`;
   const zoneOf = zonesOf(observed);
   const [zone, other] = [zoneOf(from), zoneOf(to)];
   const [here, there] = [countInZone(holders, zone, zoneOf), countInZone(holders, other, zoneOf)];
@@ -153,7 +163,7 @@ function bestMove<G extends Placed>(
   const burdens = burdensOf(groups, k, weightOf);
   const zoneOfNode = zoneNumbers(observed);
   const ready = sortedNodeIds(observed.members).filter((nodeId) => mayGet(nodeId, burdens.get(nodeId)?.places ?? 0));
-  const takers = takersOf(ready, burdens, zoneOfNode);
+  const takers = takersOf(observed, ready, burdens, zoneOfNode);
   const givers = giversOf(observed, burdens, zoneOfNode);
   let best: Move<G> | undefined;
   for (const group of groups) {
@@ -199,19 +209,22 @@ function bestOf<G extends Placed>(
 ): Move<G> | undefined {
   const from = group.holders.map((nodeId) => givers.get(nodeId) ?? NOBODY);
   const others = from.map(({ zone }) => countIn(from, zone) - 1);
+  const siblings = from.map(({ machine }) => countOn(from, machine) - 1);
   let best: Move<G> | undefined;
   for (const sort of SORTS) {
     const [first, end] = sort === 'data' ? [0, k] : [k, from.length];
-    for (const { zone, takers: ofZone } of takers[sort]) {
+    for (const { zone, machine, takers: ofZone } of takers[sort]) {
+      const onMachine = countOn(from, machine);
       const holders = countIn(from, zone);
       const taker = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
       for (let position = first; position < end && taker !== undefined; position++) {
         const giver = from[position] ?? NOBODY;
         // By so much the sum of the squares of holders by zone falls, halved.
         const evener = zone === giver.zone ? 0 : (others[position] ?? 0) - holders;
+        const apart = machine === giver.machine ? 0 : (siblings[position] ?? 0) - onMachine;
         const weight = weightOf(group.id, position);
         const ofNodes = weight * (giver[sort] - taker.slope - 4 * weight);
-        const gain = evener * ZONE_GAIN + giver.emptied + ofNodes;
+        const gain = apart * MACHINE_GAIN + evener * ZONE_GAIN + giver.emptied + ofNodes;
         if (gain < LEAST_GAIN * weight || gain <= (best?.gain ?? 0)) continue;
         best = { group, position, to: taker.nodeId, gain };
       }
@@ -225,6 +238,12 @@ function bestOf<G extends Placed>(
 function countIn(givers: readonly Giver[], zone: number): number {
   let count = 0;
   for (const giver of givers) if (giver.zone === zone) count++;
+  return count;
+}
+
+function countOn(givers: readonly Giver[], machine: string | undefined): number {
+  let count = 0;
+  for (const giver of givers) if (giver.machine === machine) count++;
   return count;
 }
 
@@ -262,34 +281,39 @@ function burdensOf(groups: readonly Placed[], k: number, weightOf: WeightOf): Re
 }
 
 function takersOf(
+  { workers }: Observations,
   nodeIds: readonly NodeId[],
   burdens: ReadonlyMap<NodeId, Burden>,
   zoneOfNode: (nodeId: NodeId) => number,
 ): Takers {
   const bySlope = (sort: Sort): readonly ZoneTakers[] => {
-    const zones = new Map<number, [Taker, ...Taker[]]>();
+    const zones = new Map<number | string, [Taker, ...Taker[]]>();
     const takers = nodeIds.map((nodeId) => ({ nodeId, slope: slopeOf(burdens.get(nodeId) ?? NO_BURDEN, sort) }));
     for (const taker of takers.sort((a, b) => a.slope - b.slope)) {
-      const zone = zoneOfNode(taker.nodeId);
-      const known = zones.get(zone);
-      if (known === undefined) zones.set(zone, [taker]);
+      const domain = workers?.get(taker.nodeId)?.machine ?? zoneOfNode(taker.nodeId);
+      const known = zones.get(domain);
+      if (known === undefined) zones.set(domain, [taker]);
       else known.push(taker);
     }
-    return [...zones].map(([zone, ofZone]) => ({ zone, takers: ofZone }));
+    return [...zones.values()].map((ofZone) => {
+      const [{ nodeId }] = ofZone;
+      return { zone: zoneOfNode(nodeId), machine: workers?.get(nodeId)?.machine, takers: ofZone };
+    });
   };
   return { data: bySlope('data'), parity: bySlope('parity') };
 }
 
 function giversOf(
-  { emptying }: Observations,
+  { emptying, workers }: Observations,
   burdens: ReadonlyMap<NodeId, Burden>,
   zoneOfNode: (nodeId: NodeId) => number,
 ): ReadonlyMap<NodeId, Giver> {
+  const machineOf = machinesOf(workers);
   const givers = new Map<NodeId, Giver>();
   for (const [nodeId, burden] of burdens) {
     const emptied = emptying.has(nodeId) ? EMPTIED_GAIN : 0;
     const [data, parity] = [slopeOf(burden, 'data'), slopeOf(burden, 'parity')];
-    givers.set(nodeId, { zone: zoneOfNode(nodeId), data, parity, emptied });
+    givers.set(nodeId, { zone: zoneOfNode(nodeId), machine: machineOf(nodeId), data, parity, emptied });
   }
   return givers;
 }

@@ -1,8 +1,8 @@
 /**
  * This module assigns the free shard positions of groups. The candidates are the nodes that have no position in the
- * group and have capacity for one more. It prefers the zone with the fewest holders of the group, then the node that
- * holds the fewest positions, then the first by name. The positions of one group are assigned one at a time, each after
- * the previous one has been taken.
+ * group and have capacity for one more. It prefers the machine and then the zone with the fewest holders of the group,
+ * then the node that holds the fewest positions, then the first by name. The positions of one group are assigned one at
+ * a time, each after the previous one has been taken.
  *
  * Changes to several groups are planned from one map. All free positions are therefore assigned in one fixed order,
  * each taking the earlier ones into account, so the result for one group is the same as if all had been requested. The
@@ -34,6 +34,7 @@ export function assignPositions<Id extends string, Group extends GroupPositions<
   isFree: (group: Group, holder: Id) => boolean,
   takers: ReadonlyMap<Id, number>,
   zoneOf: (nodeId: Id) => string,
+  machineOf: (nodeId: Id) => string = (nodeId) => nodeId,
 ): readonly PositionAssignment<Id>[] {
   const held = shardPositionsHeld(groups);
   const nodeIds = sortedNodeIds([...takers.keys()]);
@@ -43,14 +44,15 @@ export function assignPositions<Id extends string, Group extends GroupPositions<
     if (holder === undefined) continue;
     const staying = group.holders.filter((nodeId) => !isFree(group, nodeId));
     let by: Id | undefined;
-    let least = { inZone: Infinity, holds: Infinity };
+    let least = { onMachine: Infinity, inZone: Infinity, holds: Infinity };
     for (const nodeId of nodeIds) {
       const holds = held.get(nodeId) ?? 0;
       if (group.holders.includes(nodeId) || holds >= (takers.get(nodeId) ?? 0)) continue;
       const inZone = countInZone(staying, zoneOf(nodeId), zoneOf);
-      if (inZone > least.inZone || (inZone === least.inZone && holds >= least.holds)) continue;
+      const onMachine = countInZone(staying, machineOf(nodeId), machineOf);
+      if ((onMachine - least.onMachine || inZone - least.inZone || holds - least.holds) >= 0) continue;
       by = nodeId;
-      least = { inZone, holds };
+      least = { onMachine, inZone, holds };
     }
     if (by !== undefined) held.set(by, (held.get(by) ?? 0) + 1);
     allotted.push({ group: group.id, holder, by });

@@ -13,6 +13,7 @@ import type { ClusterMap, Group } from '../map/cluster-map.js';
 import { featuresOf } from '../../compat/features.js';
 import type { MapCommand } from '../map/map-commands.js';
 import type { Observations } from '../map/observations.js';
+import { machinesOf } from '../membership/machines.js';
 import { assignPositions } from './position-assignment.js';
 import { isFree, mayTakeShards, shardCapacity } from './shard-counts.js';
 import { zonesOf } from './zones.js';
@@ -44,6 +45,7 @@ function byCapacity(map: ClusterMap, group: Group, observed: Observations): Repl
     (other, holder) => isFree(other, holder, observed),
     takers,
     zonesOf(observed),
+    machinesOf(observed.workers),
   );
   const found = allotted.find(({ group: id }) => id === group.id);
   return found?.by === undefined ? undefined : { holder: found.holder, by: found.by };

@@ -6,6 +6,7 @@
 import type { NodeId } from '../../base/ids.js';
 import type { GroupReport, MapReport } from '../map/map-report.js';
 import { isAlive, type Observations } from '../map/observations.js';
+import { machinesOf } from '../membership/machines.js';
 
 /**
  * Returns a lookup of each node's zone. All nodes count as one zone until every node that is up has reported its own;
@@ -20,11 +21,14 @@ export function zonesOf(observed: Observations): (nodeId: NodeId) => string {
 }
 
 /**
- * Orders the nodes so that neighbours are in different zones where possible. The nodes of each zone keep their order
- * and are spaced evenly.
+ * Orders the nodes so that neighbours are in different zones where possible, and within a zone on different machines.
  */
 export function inZoneOrder(nodeIds: readonly NodeId[], observed: Observations): readonly NodeId[] {
-  const zoneOf = zonesOf(observed);
+  return interleaved(interleaved(nodeIds, machinesOf(observed.workers)), zonesOf(observed));
+}
+
+/** The nodes of each failure domain keep their order and are spaced evenly. */
+function interleaved(nodeIds: readonly NodeId[], zoneOf: (nodeId: NodeId) => string): readonly NodeId[] {
   const zones = new Map<string, NodeId[]>();
   for (const nodeId of nodeIds) {
     const zone = zoneOf(nodeId);

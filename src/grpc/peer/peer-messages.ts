@@ -21,6 +21,8 @@ export function readNodeIdentity(wire: WireSpeaker | undefined): NodeIdentity {
   for (const text of [
     wire.clusterId,
     wire.founders,
+    wire.machine,
+    wire.zone,
     controlAddress,
     clientAddress,
     httpAddress,

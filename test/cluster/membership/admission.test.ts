@@ -61,3 +61,11 @@ test('a peer that must not be listened to ends the search', () => {
   const admission = decideAdmission(ours, THREE, [answer(speaker('n2', { clusterId: OTHER_CLUSTER }))]);
   expect(admission).toMatchObject({ type: 'refused', refusal: { code: 'WRONG_CLUSTER' } });
 });
+
+test('an additional worker never founds, and joins only a cluster whose leaders know workers', () => {
+  const worker = { ...speaker('n3'), machine: 'n1', workers: 2, newestVersion: 9 };
+  const memberAt = (clusterVersion: number) => [answer({ ...speaker('n1'), clusterId: CLUSTER, clusterVersion })];
+  expect(decideAdmission(worker, THREE, [answer(speaker('n1'))]).type).toBe('wait');
+  expect(decideAdmission(worker, THREE, memberAt(8)).type).toBe('refused');
+  expect(decideAdmission(worker, THREE, memberAt(9)).type).toBe('join');
+});

@@ -3,11 +3,13 @@ import {
   MAX_VOTERS,
   planAdmission,
   planDemotion,
+  planExchange,
   planPromotion,
   planRemoval,
   type PeerProgress,
   type MembershipObservation,
 } from '../../../src/cluster/membership/membership-plan.js';
+import { NO_LOCATION } from '../../../src/cluster/membership/machines.js';
 import { member, membersOf } from '../some-members.js';
 
 const caughtUp = (raftId: number, changed: Partial<PeerProgress> = {}): PeerProgress => ({
@@ -23,6 +25,7 @@ const observed = (changed: Partial<MembershipObservation> = {}): MembershipObser
   joint: false,
   commit: 1_000,
   progress: [caughtUp(4)],
+  locationOf: () => NO_LOCATION,
   ...changed,
 });
 const four = membersOf([member(1), member(2), member(3), member(4)]);
@@ -42,6 +45,8 @@ describe('promotion', () => {
 
   test.each<[string, Partial<MembershipObservation>]>([
     ['another change is under way', { joint: true }],
+    ['its handshake is unknown', { locationOf: () => undefined }],
+    ['it is an additional worker', { locationOf: () => ({ machine: 'n1', workers: 2, zone: 'a' }) }],
     ['there is no learner', { learners: [] }],
     ['it lacks more than what is under way in a busy cluster', { progress: [caughtUp(4, { match: 400 })] }],
     ['nothing is known to be on its disk', { commit: 0, progress: [caughtUp(4, { match: 0 })] }],
@@ -172,5 +177,42 @@ describe('removal', () => {
   test('leaves the last voter', () => {
     expect(planRemoval(membersOf([member(1), member(2)]), [1], 'n1')).toBeUndefined();
     expect(planRemoval(membersOf([member(1), member(2)]), [1], 'n2')?.changes).toEqual([{ type: 'remove', id: 2 }]);
+  });
+});
+
+describe('votes across zones', () => {
+  const five = membersOf([1, 2, 3, 4, 5].map((id) => member(id)));
+  /** @param zones One letter for each node, or a space if it states no zone. */
+  const inZones = (zones: string, changed: Partial<MembershipObservation> = {}): MembershipObservation =>
+    observed({
+      learners: [4, 5],
+      progress: [2, 3, 4, 5].map((id) => caughtUp(id)),
+      locationOf: (id) => ({ ...NO_LOCATION, zone: zones.charAt(id - 1).trim() }),
+      ...changed,
+    });
+
+  test('go first to the zone with the fewest', () => {
+    expect(planPromotion(five, inZones('aabab'))?.changes).toEqual([{ type: 'add-voter', id: 5 }]);
+  });
+
+  test('stay in the zone of a silent voter if it has a learner', () => {
+    const progress = [caughtUp(3, { recentlyActive: false, silentMs: 9 }), caughtUp(4), caughtUp(5)];
+    expect(planDemotion(five, inZones('abcac', { progress }), 9)?.changes[0]).toEqual({ type: 'add-voter', id: 5 });
+  });
+
+  test('move from a follower of a crowded zone', () => {
+    expect(planExchange(five, inZones('aabac'), 1)?.changes).toEqual([
+      { type: 'add-voter', id: 5 },
+      { type: 'add-learner', id: 2 },
+    ]);
+  });
+
+  test.each([
+    ['the zones differ by one', inZones('aabab')],
+    ['a zone is unknown', inZones('aa ac')],
+    ['another change is under way', inZones('aabac', { joint: true })],
+    ['a voter is silent', inZones('aabac', { progress: [caughtUp(2), caughtUp(5)] })],
+  ])('do not move if %s', (_, observation) => {
+    expect(planExchange(five, observation, 1)).toBeUndefined();
   });
 });

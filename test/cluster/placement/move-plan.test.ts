@@ -187,6 +187,17 @@ describe('the holders of a group', () => {
     );
   });
 
+  test('never share a machine for the sake of zones or load', () => {
+    const workers = new Map([3, 4].map((number) => [node(number), { machine: 'n3', workers: 2, zone: 'b' }]));
+    let map = newMap(2, 1);
+    for (;;) {
+      const move = plan(map, 4, { workers }, ['a', 'a', 'b', 'b']);
+      if (move?.type !== 'begin-move') break;
+      map = afterMove(map, move.group, move.position, move.member.nodeId);
+    }
+    expect(sharesOf(map, 4).all).toEqual([3, 3, 2, 1]);
+  });
+
   test('leave a node that is to be taken out though the zones become less even', () => {
     const zones = ['a', 'b', 'c', 'a'];
     const command = plan(newMap(2, 1), 4, { emptying: new Set([node(2)]) }, zones);

@@ -12,7 +12,7 @@ import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { isMessage, isScripted } from '../../../src/store/scripts.js';
 import { commandsOf } from '../../checker/append-history.js';
-import { pause } from '../administrator.js';
+import { atLeader, pause } from '../administrator.js';
 import { trueWallMs } from '../clock.js';
 import { EccMode } from '../ecc/ecc-mode.js';
 import type { EccSimPlane } from '../ecc/ecc-plane.js';
@@ -81,11 +81,21 @@ export class Director {
     const { world } = this;
     // The age of a transaction comes from its coordinator's clock.
     for (const { clock } of world.nodes) clock.jump(trueWallMs(world.time) - clock.nowMs());
+    await this.announceJoiners();
     await this.untilHealthy();
     // Leases are granted and the cluster version rises meanwhile.
     await this.pass(500);
     await steps(this);
     world.holdRequest = undefined;
+  }
+
+  private async announceJoiners(): Promise<void> {
+    const { world } = this;
+    const joiners = world.parameters.ecc?.joiners;
+    if (joiners?.as !== 'nodes') return;
+    await this.until('the founders create the groups', () => this.ecc.map.groups.length > 0);
+    for (const { host } of world.nodes.slice(-joiners.count))
+      await atLeader(world, (control) => control.expectNode(host));
   }
 
   /** Lets virtual time pass, by default until everything that is not held has been answered. */

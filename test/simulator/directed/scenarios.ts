@@ -7,6 +7,7 @@ import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
+import { VOTER_SCENARIOS } from './voter-scenarios.js';
 
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
   Object.entries({
@@ -17,5 +18,6 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...REPLICATION_SCENARIOS,
     ...BACKUP_SCENARIOS,
     ...SETTING_SCENARIOS,
+    ...VOTER_SCENARIOS,
   }),
 );

@@ -43,6 +43,7 @@ import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { PowerCuts } from './power-cuts.js';
 import { SegmentFlips } from './segment-flips.js';
+import { founderCount, locationOf } from './sim-locations.js';
 import { unevenZones } from './sim-zones.js';
 import { ValueFolders } from './value-folders.js';
 import { leftoversIn } from '../../support/leftovers.js';
@@ -138,7 +139,11 @@ export class EccMode implements SimMode, EccCluster {
       replaceAfterMs: ecc.replaceAfterMs,
       nowMs: () => this.nowMs,
       isTakenOut,
-      votesBefore: (index, raftId) => world.invariants.configurationBefore(index).voters.includes(raftId),
+      votersBefore: (index) => world.invariants.configurationBefore(index).voters,
+      zoneOf: (raftId) => {
+        const node = world.nodes.find(({ disk }) => disk.identity()?.raftId === raftId);
+        return node && locationOf(node.host, world.parameters).zone;
+      },
       fail,
     });
     this.oracle = new LossOracle(world, this);
@@ -171,7 +176,8 @@ export class EccMode implements SimMode, EccCluster {
         this.commands.set(command.type, (this.commands.get(command.type) ?? 0) + 1);
         if (ecc.zones === 1) checkShares(change, fail);
         // Else some places count as several.
-        if (ecc.placeLoads.times === 1) checkMove(change, { zones: ecc.zones, isTakenOut, fail });
+        const machineOf = (host: string): string => locationOf(host, world.parameters).machine || host;
+        if (ecc.placeLoads.times === 1) checkMove(change, { zones: ecc.zones, machineOf, isTakenOut, fail });
         this.leases.onMapChange(change);
         this.absences.onMapChange(change);
         this.losses.onMapChange(change);
@@ -349,7 +355,7 @@ export class EccMode implements SimMode, EccCluster {
     }
     for (const node of world.nodes) {
       if (node.beingReplaced) return `${node.host} is being replaced`;
-      const problem = followingProblem(node, leader);
+      const problem = followingProblem(node, leader, this.ecc.joiners && founderCount(world.parameters));
       if (problem !== undefined) return `${node.host} ${problem}`;
       const notServing = this.planes.get(node.host)?.notServing;
       if (notServing !== undefined) return `${node.host} does not serve: ${notServing}`;

@@ -70,6 +70,8 @@ export interface EccParameters {
   readonly placeLoads: { readonly times: number; readonly processors: number };
   /** Over which the nodes are spread, by turns. */
   readonly zones: number;
+  /** The last nodes, which are not founders. They join as the founders' workers, or as announced nodes. */
+  readonly joiners?: { readonly count: number; readonly as: 'workers' | 'nodes' };
   /** Of those that the cluster begins with. */
   readonly groupsPerNode: number;
   /** A paused node is a paused machine, whose clock stands still: leases say nothing, and reads are confirmed. */

@@ -6,6 +6,7 @@
 import { assert, assertNever } from '../../../base/assert.js';
 import { isIncarnation } from '../../../base/ids.js';
 import type { DataReport, Heartbeat, HeartbeatReply } from '../../../cluster/leases/heartbeat.js';
+import type { WorkerLocations } from '../../../cluster/membership/machines.js';
 import type { NodeIdentity } from '../../../cluster/membership/node-identity.js';
 import type { ReadState, SoftState } from '../../../raft/ready.js';
 import type { Entry, SnapshotMetadata } from '../../../raft/types.js';
@@ -31,6 +32,7 @@ export interface EccControlDeps extends Pick<
   /** The interval between the Raft leader's heartbeats. */
   readonly raftHeartbeatMs: number;
   readonly state: ClusterState;
+  readonly workers: () => WorkerLocations;
   readonly isLogOverdue: () => boolean;
   emit(event: ControlEvent): void;
 }
@@ -190,6 +192,7 @@ export class EccControl {
       map: () => state.map.current,
       dictionaries: () => state.dictionaries.current,
       members: () => state.members.list.map(({ nodeId }) => nodeId),
+      workers: this.deps.workers,
       clusterVersion: () => state.members.version,
       isCaughtUp: () => {
         const { index } = this.applied;

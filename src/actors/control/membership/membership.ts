@@ -6,11 +6,13 @@
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { isNodeId, type NodeId, type RaftId } from '../../../base/ids.js';
+import { isAdditionalWorker, type WorkerLocations } from '../../../cluster/membership/machines.js';
 import { encodeAddedMembers, encodeMemberCommand } from '../../../cluster/membership/member-codec.js';
 import { sameMember, type Member, type MemberCommand, type Persist } from '../../../cluster/membership/members.js';
 import {
   planAdmission,
   planDemotion,
+  planExchange,
   planPromotion,
   planRemoval,
   type MembershipChange,
@@ -105,7 +107,10 @@ export class Membership {
     if (++this.ticks % TICKS_BETWEEN_LOOKS !== 0) return;
     const members = this.deps.members.snapshot();
     const observed = this.observe();
-    const change = planPromotion(members, observed) ?? planDemotion(members, observed, this.deps.replaceAfterMs);
+    const change =
+      planPromotion(members, observed) ??
+      planDemotion(members, observed, this.deps.replaceAfterMs) ??
+      planExchange(members, observed, this.deps.raft.status().id);
     if (change !== undefined) this.proposeChange(change);
     for (const member of this.staleAddresses()) this.proposeCommand({ type: 'update', member });
     this.maybeRaiseVersion();
@@ -125,6 +130,15 @@ export class Membership {
   /** The version that the cluster could be raised to, based on what this node has heard from the others. */
   get versionPlan(): VersionPlan {
     return planClusterVersion(this.deps.members.snapshot(), (raftId) => this.peerIdentities.get(raftId)?.newestVersion);
+  }
+
+  get workerLocations(): WorkerLocations {
+    const locations = new Map<NodeId, NodeIdentity>();
+    for (const { raftId, nodeId } of this.deps.members.list) {
+      const identity = this.peerIdentities.get(raftId);
+      if (identity !== undefined && identity.machine !== '') locations.set(nodeId, identity);
+    }
+    return locations;
   }
 
   get redisClusterAddresses(): readonly NodeAddress[] {
@@ -186,7 +200,8 @@ export class Membership {
     const namesakes = members.list.filter((member) => member.nodeId === nodeId);
     const own = namesakes.find(({ admittedIncarnation }) => admittedIncarnation === incarnation);
     if (own !== undefined) return { type: 'admitted', raftId: own.raftId, clusterId, founders: members.founders };
-    if (namesakes.length === 0 && !members.expected.includes(nodeId)) {
+    if (isAdditionalWorker(nodeId, speaker)) this.checkWorker(speaker, namesakes);
+    else if (namesakes.length === 0 && !members.expected.includes(nodeId)) {
       throw new DcacheError(
         'NOT_A_MEMBER',
         `the cluster does not expect a node named ${nodeId}; run \`dcache cluster add ${nodeId}\` first`,
@@ -213,6 +228,16 @@ export class Membership {
     this.proposeChangeOrThrow(planAdmission(members.snapshot(), this.deps.confState().learners, member));
     await this.waiters.until(() => members.byRaftId(raftId)?.nodeId === nodeId);
     return { type: 'admitted', raftId, clusterId, founders: members.founders };
+  }
+
+  /** An additional worker needs no announcement: it is admitted on behalf of its machine (I49 b). */
+  private checkWorker({ nodeId, machine }: NodeIdentity, namesakes: readonly Member[]): void {
+    if (this.deps.members.byNodeId(machine) === undefined)
+      throw new DcacheError('NOT_A_MEMBER', `${nodeId} joins once ${machine} is a member`);
+    if (namesakes.some(({ raftId }) => this.deps.confState().voters.includes(raftId))) {
+      const message = `the cluster has a node named ${nodeId} that is not a worker: give ${machine} another --id`;
+      throw new DcacheError('NODE_ID_IN_USE', message);
+    }
   }
 
   async remove(nodeId: string): Promise<void> {
@@ -318,7 +343,15 @@ export class Membership {
     const progress = status.peers.map(({ id, match, recentlyActive }) => {
       return { raftId: id, match, recentlyActive, silentMs: (this.silentTicks.get(id) ?? 0) * tickMs };
     });
-    return { voters, learners, joint: votersOutgoing.length > 0, commit: status.hardState.commit, progress };
+    const locationOf = (raftId: number): NodeIdentity | undefined => this.peerIdentities.get(raftId);
+    return {
+      voters,
+      learners,
+      joint: votersOutgoing.length > 0,
+      commit: status.hardState.commit,
+      progress,
+      locationOf,
+    };
   }
 
   /** Returns the members whose self-reported addresses differ from the member list, with the reported addresses. */
@@ -355,7 +388,7 @@ export class Membership {
 }
 
 function notProposed(): DcacheError {
-  return new DcacheError('NO_LEADER', 'leadership is changing; try again');
+  return new DcacheError('NO_LEADER', 'leadership or membership is changing; try again');
 }
 
 /**

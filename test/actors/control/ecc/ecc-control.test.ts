@@ -69,6 +69,8 @@ test('who is away for too long votes no more until it is back (I16)', async () =
   expect(leader.view).toMatchObject({ size: 5, needed: 3, up: 3 });
 
   cluster.silent.clear();
+  // This transport has no handshakes.
+  for (const { control } of lost) leader.control.admitPeer(control.speaker());
   await cluster.until('all vote again', () => leader.view?.voters.length === 5);
   await cluster.scheduler.advance(2 * waitMs);
   expect(leader.view?.voters).toEqual([1, 2, 3, 4, 5]);

@@ -19,6 +19,9 @@ function speaker(nodeId: string, changed: Partial<NodeIdentity> = {}): NodeIdent
     newestVersion: NEWEST_CLUSTER_VERSION,
     clusterVersion: 1,
     redisClusterAddress: '',
+    machine: '',
+    workers: 0,
+    zone: '',
     k: 0,
     m: 0,
   } as const;

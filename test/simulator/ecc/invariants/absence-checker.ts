@@ -1,10 +1,10 @@
 /**
  * Checks I15 and I16: an absent node loses its shard positions or its vote only after the leader that takes them has
  * not heard from it for the full waiting period. The period is measured in true time, from the messages that reached
- * the leader of the command's term.
+ * the leader of the command's term. The only other way to lose a vote is an exchange between zones (I49 d).
  */
 import type { Heartbeat } from '../../../../src/cluster/leases/heartbeat.js';
-import { decodeConfChange } from '../../../../src/raft/conf-change.js';
+import { type ConfChangeV2, decodeConfChange } from '../../../../src/raft/conf-change.js';
 import type { PeerMessage } from '../../../../src/raft/messages.js';
 import type { Entry } from '../../../../src/raft/types.js';
 import { Silences } from '../../silences.js';
@@ -19,8 +19,9 @@ export interface AbsenceCheckerDeps {
   nowMs(): number;
   /** Whether somebody has taken the node out of the cluster in this run: then it loses its places for that. */
   isTakenOut(host: string): boolean;
-  /** Whether the raft id votes in the configuration before that entry. */
-  votesBefore(index: number, raftId: number): boolean;
+  /** The voters of the configuration before that entry. */
+  votersBefore(index: number): readonly number[];
+  zoneOf(raftId: number): string | undefined;
   fail(invariant: string, details: string): void;
 }
 
@@ -77,13 +78,23 @@ export class AbsenceChecker {
       if (index <= this.lastIndex) continue;
       this.lastIndex = index;
       if (type === 'normal') continue;
-      for (const change of decodeConfChange(data)?.changes ?? []) {
-        if (change.type !== 'add-learner' || !this.deps.votesBefore(index, change.id)) continue;
+      const changes = decodeConfChange(data)?.changes ?? [];
+      const voters = this.deps.votersBefore(index);
+      if (this.evensOutZones(changes, voters)) continue;
+      for (const change of changes) {
+        if (change.type !== 'add-learner' || !voters.includes(change.id)) continue;
         this.demoted++;
         const silentMs = this.answers.longestMs(term, String(change.id));
         this.check('I16: who is away keeps its vote for a while', `raft id ${change.id} loses its vote`, silentMs);
       }
     }
+  }
+
+  private evensOutZones([taker, giver, ...more]: ConfChangeV2['changes'], voters: readonly number[]): boolean {
+    if (taker?.type !== 'add-voter' || giver?.type !== 'add-learner' || more.length > 0) return false;
+    const votesAt = (raftId: number): number =>
+      voters.filter((id) => this.deps.zoneOf(id) === this.deps.zoneOf(raftId)).length;
+    return votesAt(giver.id) - votesAt(taker.id) >= 2;
   }
 
   private check(invariant: string, what: string, silentMs: number): void {

@@ -10,17 +10,22 @@ import type { MapChange } from './map-checker.js';
 
 export interface MoveRules {
   readonly zones: number;
+  readonly machineOf: (host: string) => string;
   /** Its places move to nodes that have more. */
   readonly isTakenOut: (host: string) => boolean;
   readonly fail: (invariant: string, details: string) => void;
 }
 
-export function checkMove({ command, before }: MapChange, { zones, isTakenOut, fail }: MoveRules): void {
+export function checkMove({ command, before }: MapChange, { zones, machineOf, isTakenOut, fail }: MoveRules): void {
   if (command.type !== 'begin-move') return;
   const { position, member } = command;
   const holders = before.groups[command.group]?.holders ?? [];
   const from = holders[position];
   if (from === undefined || isTakenOut(from)) return;
+  const machinesNow = new Set(holders.map(machineOf)).size;
+  const machinesThen = new Set(holders.with(position, member.nodeId).map(machineOf)).size;
+  if (machinesThen > machinesNow) return;
+  if (machinesThen < machinesNow) fail('I19', `a move to ${member.nodeId} puts two holders on one machine`);
   const zonesNow = unevenness(countZones(holders, zones));
   const zonesThen = unevenness(countZones(holders.with(position, member.nodeId), zones));
   if (zonesThen < zonesNow) return;

@@ -41,6 +41,11 @@ export interface Speaker {
   clusterVersion: number;
   /** The node's address for Redis Cluster clients; empty if that port is disabled. */
   redisClusterAddress: string;
+  /** The id of the first worker of the node's machine, and the number of its workers; empty and 0 without workers. */
+  machine: string;
+  workers: number;
+  /** The node's zone; empty in raft mode. */
+  zone: string;
 }
 
 export interface HelloRequest {
@@ -288,6 +293,9 @@ function createBaseSpeaker(): Speaker {
     newestVersion: 0,
     clusterVersion: 0,
     redisClusterAddress: "",
+    machine: "",
+    workers: 0,
+    zone: "",
   };
 }
 
@@ -340,6 +348,15 @@ export const Speaker: MessageFns<Speaker> = {
     }
     if (message.redisClusterAddress !== "") {
       writer.uint32(130).string(message.redisClusterAddress);
+    }
+    if (message.machine !== "") {
+      writer.uint32(138).string(message.machine);
+    }
+    if (message.workers !== 0) {
+      writer.uint32(144).uint32(message.workers);
+    }
+    if (message.zone !== "") {
+      writer.uint32(154).string(message.zone);
     }
     return writer;
   },
@@ -483,6 +500,30 @@ export const Speaker: MessageFns<Speaker> = {
             }
 
             message.redisClusterAddress = reader.string();
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.machine = reader.string();
+            continue;
+          }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.workers = reader.uint32();
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.zone = reader.string();
             continue;
           }
         }
