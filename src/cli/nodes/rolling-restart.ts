@@ -1,7 +1,8 @@
 /**
  * Implements the rolling restart of `cluster restart`. A node is restarted only when all others are in sync, and the
  * next one only when that node is in sync again. A node run by `cluster start` restarts itself on request. For any
- * other node, the command tells the operator what to do and waits until it is done.
+ * other node, the command tells the operator what to do and waits until it is done. The id of a machine with
+ * workers stands for all of them: its supervisor restarts them together.
  */
 import { restartNode } from '../../grpc/cluster-client.js';
 import type { Dialer } from '../../security/dialer.js';
@@ -9,6 +10,7 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { isBack, rejoinProgress } from '../../cluster/redundancy.js';
 import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
 import { serviceStateOf } from '../../reports/status/cluster-state.js';
+import { additionalWorkers, machineOf } from '../../reports/status/machines.js';
 import { summary } from '../../reports/status/sentences.js';
 import { pause } from '../../system/pause.js';
 import { startCommand } from '../hints/start-command.js';
@@ -56,7 +58,10 @@ export function restartOrder({ nodes }: ClusterReport, asked: readonly string[])
   }
   if (asked.length > 0) return [...new Set(asked)];
   const leads = (node: NodeReport): number => (node.role === 'leader' ? 1 : 0);
-  return nodes.toSorted((a, b) => leads(a) - leads(b)).map(({ nodeId }) => nodeId);
+  return nodes
+    .filter((node) => machineOf(node) === node.nodeId)
+    .toSorted((a, b) => leads(a) - leads(b))
+    .map(({ nodeId }) => nodeId);
 }
 
 /**
@@ -166,15 +171,33 @@ export function absenceProblem(
   report: ClusterReport,
   nodeId: string,
 ): { readonly reason: string; readonly isFinal: boolean } | undefined {
-  const others = report.nodes.filter((node) => node.nodeId !== nodeId);
+  const absent = [nodeId, ...additionalWorkers(report, nodeId).map((worker) => worker.nodeId)];
+  const others = report.nodes.filter((node) => !absent.includes(node.nodeId));
   const down = others.filter(({ up }) => !up).map((node) => node.nodeId);
   if (down.length > 0) return { reason: `${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down`, isFinal: true };
   const unready = report.nodes.filter((node) => node.up && !isBack(report, node)).map((node) => node.nodeId);
   if (unready.length > 0)
     return { reason: `${unready.join(', ')} ${unready.length === 1 ? 'is' : 'are'} not in sync yet`, isFinal: false };
   const target = report.nodes.find((node) => node.nodeId === nodeId);
+  if (target?.up === true && absent.length > 1) return machineProblem(report, absent);
   if (target?.up === true && mayFail(report) < 1) return { reason: summary(report), isFinal: true };
   return undefined;
+}
+
+/** Checks that the cluster serves without all workers of one machine, given that all other nodes are in sync. */
+function machineProblem(report: ClusterReport, workers: readonly string[]): ReturnType<typeof absenceProblem> {
+  const { k = 0, groups = [] } = report.map ?? {};
+  const voters = report.nodes.filter(({ role }) => role === 'leader' || role === 'follower');
+  if (2 * voters.filter(({ nodeId }) => !workers.includes(nodeId)).length <= voters.length)
+    return { reason: 'the other machines are not a majority of the voters', isFinal: true };
+  const short = groups.filter(
+    ({ positions }) =>
+      positions.filter(({ holder, state }) => state === 'in-sync' && !workers.includes(holder)).length < k,
+  );
+  if (short.length === 0) return undefined;
+  // With enough machines, the shard positions are still moving apart.
+  const isFinal = new Set(report.nodes.map(machineOf)).size <= k || report.map?.m === 0;
+  return { reason: `${short.length} groups have fewer than ${k} shards on other machines`, isFinal };
 }
 
 /** Returns how many more nodes may fail. A negative number means that the cluster is not serving. */

@@ -6,6 +6,7 @@ import type { MapReport } from '../../cluster/map/map-report.js';
 import { serviceState, type ServiceState } from '../../cluster/service-state.js';
 import { zonesMayFail } from '../../cluster/placement/zones.js';
 import type { ClusterReport } from '../cluster-report.js';
+import { electorsUp } from './machines.js';
 
 /**
  * The failures that an ecc-mode cluster tolerates, in machine-readable form. It is empty unless the cluster is fully
@@ -61,7 +62,7 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
     nodes: nodes.length,
     up,
     // The leader knows which of them vote, and this report which of them answer.
-    votersUp: Math.min(up, leader?.reachable ?? up),
+    votersUp: Math.min(up, leader?.reachable ?? electorsUp(report)),
     votersNeeded: needed,
     lostGroups: lostGroups(report),
     isUp,

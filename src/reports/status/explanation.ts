@@ -8,6 +8,7 @@ import type { MapReport } from '../../cluster/map/map-report.js';
 import type { RecoveringNode } from '../../recovery/recovery-state.js';
 import { lostGroups, reportsLoss } from './cluster-state.js';
 import { aboutHost, joinCommand, replaceCommand } from './start-command.js';
+import { additionalWorkers, electorsUp } from './machines.js';
 import { successorsOf } from './node-places.js';
 import { summary, waitingPlaces } from './sentences.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
@@ -38,6 +39,9 @@ export function explain(
   const missing = state.filter(({ stage }) => stage !== 'back' && stage !== 'short-of-nodes');
   const waiting = state.filter(({ stage }) => stage === 'short-of-nodes').map(({ nodeId }) => nodeId);
   const { map } = report;
+  // The advice for a machine that is down covers its workers.
+  const covered = missing.flatMap(({ nodeId, stage }) => (stage === 'down' ? additionalWorkers(report, nodeId) : []));
+  const advised = missing.filter(({ nodeId }) => !covered.some((worker) => worker.nodeId === nodeId));
   return {
     summary: summary(report),
     missing: [
@@ -51,7 +55,7 @@ export function explain(
     underWay: missing.flatMap((node) => workInProgress(node, report)),
     order: missing.length === 0 ? [] : map === undefined ? RAFT_ORDER : ECC_ORDER,
     toDo: [
-      ...missing.flatMap((node) => whatToDo(node, report, startCommand)),
+      ...advised.flatMap((node) => whatToDo(node, report, startCommand)),
       ...(canElect(report) || !missing.some(({ stage }) => stage === 'down') ? [] : [ANEW]),
       ...decisions(report),
     ],
@@ -98,8 +102,9 @@ const ANEW =
   'their data directories, and start a new cluster';
 
 /** Returns whether a leader can be elected. Without a majority, no node can join under any name. */
-function canElect({ nodes, up, needed }: ClusterReport): boolean {
-  return up >= needed || nodes.some(({ role }) => role === 'leader');
+function canElect(report: ClusterReport): boolean {
+  const { nodes, needed } = report;
+  return electorsUp(report) >= needed || nodes.some(({ role }) => role === 'leader');
 }
 
 const DOES_NOT_SERVE = 'is up, but not serving';

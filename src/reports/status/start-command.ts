@@ -4,6 +4,7 @@
  */
 import { basePortOf, nodeNumberOf } from '../../cluster/default-layout.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
+import { machineOf } from './machines.js';
 
 /** The details that are known only on the machine where the command is shown. */
 export interface StartedHere {
@@ -57,7 +58,7 @@ function likeCommand(model: NodeReport, nodeId: string, nodes: readonly NodeRepo
   return elsewhere(model)
     .replace(/ --id \S+/, () => ` --id ${nodeId}`)
     .replace(/ --nodes \d+/, () => ` --nodes ${defaultNodeCount(nodes)}`)
-    .replace(new RegExp(`/${model.nodeId}(?=-key\\.|[^\\w-]|$)`, 'g'), () => `/${nodeId}`);
+    .replace(new RegExp(`/${machineOf(model)}(?=-key\\.|[^\\w-]|$)`, 'g'), () => `/${nodeId}`);
 }
 
 /**

@@ -166,3 +166,21 @@ test('the way back is the groups that the new process life is in sync in, or the
   expect(rejoinProgress(report(undefined), node(3), 9)).toEqual({ done: 2, total: 2 });
   expect(rejoinProgress(report(undefined), node(3), 10)).toEqual({ done: 1, total: 2 });
 });
+
+describe('a machine with workers', () => {
+  const withFourth = (startCommand: string, map = MAP): ClusterReport => {
+    const three = report(map);
+    return { ...three, up: 4, nodes: [...three.nodes, node(4, { nodeId: 'n2-w2', role: 'worker', startCommand })] };
+  };
+
+  test('restarts once, unlike nodes that are only named like workers', () => {
+    expect(restartOrder(withFourth('dcache node start --id n2 --workers 2'), [])).toEqual(['n2', 'n3', 'n1']);
+    expect(restartOrder(withFourth('dcache node start --id n2-w2 --mode ecc'), [])).toContain('n2-w2');
+  });
+
+  test('restarts only if every group has k shards elsewhere', () => {
+    const command = 'dcache node start --id n2 --workers 2';
+    expect(absenceProblem(withFourth(command), 'n2')).toBeUndefined();
+    expect(absenceProblem(withFourth(command, newMap(3, 0)), 'n2')?.reason).toContain('fewer than 3 shards');
+  });
+});

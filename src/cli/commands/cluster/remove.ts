@@ -6,6 +6,7 @@ import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
 import { serviceStateOf } from '../../../reports/status/cluster-state.js';
+import { additionalWorkers, machineOf } from '../../../reports/status/machines.js';
 import { successorsOf, partOf, placesLeft, takersOf } from '../../../reports/status/node-places.js';
 
 export default class ClusterRemove extends BaseCommand {
@@ -13,7 +14,8 @@ export default class ClusterRemove extends BaseCommand {
   static override description =
     'The node may be up or down. In ecc mode a live node is drained first, so that no request fails and ' +
     'redundancy is kept; the command fails if the other nodes cannot serve without it or lack the memory for ' +
-    'its shards. The Raft quorum shrinks accordingly. Stop the node and remove its data directory afterwards.';
+    'its shards. The Raft quorum shrinks accordingly. Stop the node and remove its data directory afterwards. ' +
+    'A machine is removed with all its workers.';
   static override examples = ['<%= config.bin %> cluster remove n3'];
   static override args = { node: Args.string({ description: 'id of the node', required: true }) };
   static override flags = {
@@ -31,7 +33,14 @@ export default class ClusterRemove extends BaseCommand {
     const { node } = args;
     // It learns of the others: the only node that was named may be the one that is out in the end.
     const source = reportSource(flags);
-    const before = await source.fetch();
+    let before = await source.fetch();
+    refuseRunningWorker(before, node);
+    // The first worker goes last, so that an interrupted command can be repeated.
+    for (const { nodeId } of additionalWorkers(before, node)) {
+      this.advise(`removing worker ${nodeId}, which holds ${placesLeft(before, nodeId)} shard positions ...`);
+      await this.untilRemoved(flags, nodeId, source, before);
+      before = await newestOf(source, before);
+    }
     const { led, held } = partOf(before, node);
     if (held > 0)
       this.advise(
@@ -68,6 +77,14 @@ export default class ClusterRemove extends BaseCommand {
       }
     }
   }
+}
+
+/** Its supervisor would keep it running, and the machine would never be ready again. */
+function refuseRunningWorker({ nodes }: ClusterReport, nodeId: string): void {
+  const worker = nodes.find((node) => node.nodeId === nodeId && node.up && machineOf(node) !== nodeId);
+  if (worker === undefined) return;
+  const command = `dcache cluster remove ${machineOf(worker)}`;
+  throw new DcacheError('INVALID_ARGUMENT', `${nodeId} is a worker, and leaves only with its machine: \`${command}\``);
 }
 
 /** Returns the latest report, or `known` if none is available, so that a removal does not fail for lack of a report. */

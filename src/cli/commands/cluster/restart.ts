@@ -16,7 +16,8 @@ export default class ClusterRestart extends BaseCommand {
     'Without arguments it restarts all nodes, the leader last. A node is restarted only when all others are ' +
     'in sync, and the next one only when it has caught up; the command fails if the cluster could not serve ' +
     'without the node. Nodes of `dcache cluster start`, and nodes with --supervised, restart automatically; ' +
-    'for other nodes the command prints instructions and waits. With --json it prints one event per line.';
+    'for other nodes the command prints instructions and waits. The workers of a machine restart together. ' +
+    'With --json it prints one event per line.';
   static override examples = [
     '<%= config.bin %> cluster restart',
     '<%= config.bin %> cluster restart n3',
