@@ -34,10 +34,13 @@ import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
 import { type Cgroup, derivedLimitBytes, DerivedMemoryRules } from './memory-limit.js';
 import { type ConnectionBudget, planConnections } from '../security/connection-limits.js';
 import { type MachineLimits, NO_LIMITS } from '../system/machine-limits.js';
+import { type MachineConfig, planWorker, resolveWorkers } from './workers/worker-options.js';
 
 export interface NodeConfig extends RedisPortsConfig {
   readonly mode: Mode;
   readonly nodeId: NodeId;
+  /** Undefined unless the node is one of several workers. */
+  readonly machine?: MachineConfig | undefined;
   readonly founders: readonly Founder[];
   readonly clientListen: string;
   readonly controlListen: string;
@@ -77,9 +80,9 @@ export const MAX_MAX_MEMORY_BYTES = 16 * 1024 ** 3;
  * Validates the options and applies defaults. Throws CONFIG_INVALID.
  * @param placeNumber The node of the default layout that supplies defaults for omitted options.
  */
-export function resolveConfig(options: NodeOptions, placeNumber: number, machine = NO_LIMITS): NodeConfig {
+export function resolveConfig(options: NodeOptions, placeNumber: number, limits = NO_LIMITS): NodeConfig {
   try {
-    return resolve(withPlainWords(options), placeNumber, machine);
+    return resolveWithWorkers(withPlainWords(options), placeNumber, limits);
   } catch (error) {
     throw error instanceof InvalidOption ? error.named(options.origins ?? {}) : error;
   }
@@ -95,7 +98,19 @@ function withPlainWords(options: NodeOptions): NodeOptions {
   return { ...options, ...(Object.fromEntries(given) as Partial<NodeOptions>) };
 }
 
-function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimits): NodeConfig {
+function resolveWithWorkers(options: NodeOptions, placeNumber: number, limits: MachineLimits): NodeConfig {
+  const config = resolve(options, placeNumber, limits);
+  const { workers = 1, peers = [] } = options;
+  if (workers === 1) return config;
+  const { nodeId: id, dataFolder, founders } = config;
+  const machine = { id, workers, dataFolder };
+  // In the default layout, the ports that follow a node's own belong to the other founders.
+  const portStep = peers.length === 0 ? founders.length : 1;
+  const worker = planWorker(options, machine, defaultNode(placeNumber, basePortOf(options)), portStep);
+  return { ...resolve(worker.options, placeNumber + worker.portOffset, limits), founders, machine };
+}
+
+function resolve(options: NodeOptions, placeNumber: number, limits: MachineLimits): NodeConfig {
   const basePort = basePortOf(options);
   const defaults = defaultNode(placeNumber, basePort);
   const mode = resolveMode(options.mode);
@@ -115,8 +130,9 @@ function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimi
   const timings = resolveTimings(options);
   const founders = resolveFounders(options, nodesOf(options), nodeId, controlListen);
   // The nodes of the default layout run on one machine, usually as children of one `cluster start`.
-  const nodesHere = (options.peers ?? []).length === 0 ? founders.length : 1;
-  const cgroup = machine.memoryBytes === Infinity ? undefined : { limitBytes: machine.memoryBytes, nodes: nodesHere };
+  const nodesHere =
+    ((options.peers ?? []).length === 0 ? founders.length : 1) * resolveWorkers(options, founders.length);
+  const cgroup = limits.memoryBytes === Infinity ? undefined : { limitBytes: limits.memoryBytes, nodes: nodesHere };
   const memoryRules = resolveMemoryRules(options, founders.length, cgroup);
   const withZone = { ...options, zone: options.zone ?? advertiseHost };
   if (mode === 'raft') refuseEccOptions(options);
@@ -141,7 +157,7 @@ function resolve(options: NodeOptions, placeNumber: number, machine: MachineLimi
     },
     memoryRules,
     cgroup,
-    connections: planConnections(machine.openFiles),
+    connections: planConnections(limits.openFiles),
     compression: resolveCompression(options),
     security: resolveSecurity(options),
     redisHangsUp: options.redisHangUp ?? false,
@@ -240,7 +256,7 @@ function resolveTimings(options: NodeOptions): ControlTimings {
 }
 
 function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup | undefined): MemoryRules {
-  const { eviction = 'noeviction' } = options;
+  const { eviction = 'noeviction', workers = 1 } = options;
   const policy = policyNamed(eviction);
   if (policy === undefined) throw invalid('eviction', eviction, POLICIES.join(', ') + nearestPolicyHint(eviction));
   const text = String(options.maxMemory ?? SETTINGS.maxMemory.default);
@@ -253,9 +269,13 @@ function resolveMemoryRules(options: NodeOptions, nodes: number, cgroup: Cgroup 
     return new DerivedMemoryRules({ maxBytes, policy }, cgroup);
   }
   const isOff = text === 'off' || text === 'auto';
-  const maxBytes = isOff ? Infinity : parseBytes(text);
-  if (maxBytes === undefined || maxBytes < MIN_MAX_MEMORY_BYTES || (!isOff && maxBytes > MAX_MAX_MEMORY_BYTES)) {
-    throw invalid('maxMemory', text, 'bytes from 1mb to 16gb, like 512mb, 2gb or 1073741824, or off, or auto');
+  const maxBytes = isOff ? Infinity : Math.floor((parseBytes(text) ?? 0) / workers);
+  if (maxBytes < MIN_MAX_MEMORY_BYTES || (!isOff && maxBytes > MAX_MAX_MEMORY_BYTES)) {
+    throw invalid(
+      'maxMemory',
+      text,
+      `bytes from ${workers}mb to ${16 * workers}gb, like 512mb, 2gb or 1073741824, or off, or auto`,
+    );
   }
   if (maxBytes === Infinity && policy !== 'noeviction') {
     throw invalid('eviction', eviction, 'noeviction unless --max-memory sets a limit: nothing would ever be evicted');

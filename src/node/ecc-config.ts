@@ -51,7 +51,7 @@ export function resolveEcc(
   memoryRules: MemoryRules,
 ): EccConfig {
   const code = resolveCode(options, nodes);
-  checkCap(memoryRules, code);
+  checkCap(memoryRules, code, options.workers ?? 1);
   return {
     ...code,
     dataListen: address('dataListen', options.dataListen ?? dataListen),
@@ -169,14 +169,15 @@ export function minMemoryBytes({ k, m }: Code): number {
 /**
  * Throws CONFIG_INVALID for a memory limit that the reserve would almost use up, so that every write would be refused.
  */
-function checkCap({ maxBytes }: MemoryRules, { k, m }: Code): void {
+function checkCap({ maxBytes }: MemoryRules, { k, m }: Code, workers: number): void {
   const shape = { k, m, layout: STANDARD_LAYOUT };
   const least = minMemoryBytes(shape) / 1024 ** 2;
   if (maxBytes >= least * 1024 ** 2) return;
+  const sharers = workers === 1 ? '' : `${workers} workers with `;
   throw invalid(
     'maxMemory',
-    String(maxBytes),
-    `${least}mb at least for RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: each ` +
+    String(maxBytes * workers),
+    `${least * workers}mb at least for ${sharers}RS(${k}, ${m}), whose nodes hold ${partitionsHeld(shape)} partitions each: each ` +
       'partition reserves memory for deletes and cleaning',
   );
 }

@@ -19,6 +19,8 @@ type Values = { readonly [Name in SettingName]?: ValueOf[(typeof SETTINGS)[Name]
 export interface NodeOptions extends Values {
   /** How messages refer to options that were not given as flags, such as "dcache.yaml, line 3: tickMs". */
   readonly origins?: Readonly<Partial<Record<SettingName, string>>> | undefined;
+  /** Which of the machine's workers this process is, counted from 1. The supervisor sets it. */
+  readonly worker?: number | undefined;
   /** The file that these origins refer to. */
   readonly configFile?: string | undefined;
 }

@@ -69,6 +69,7 @@ import { newNodeIdentity } from './own-identity.js';
 import type { Calling } from './start-line.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
 import { NodeSettings } from './node-settings.js';
+import { checkWorkerCount } from './workers/worker-count.js';
 
 /** How long a stopping node keeps serving the requests that it has accepted. */
 const DRAIN_MS = 5_000;
@@ -104,6 +105,8 @@ export interface NodeListener {
   readonly onRestartAsked?: () => void;
   /** Called on `cluster stop`, after which the node should be stopped along with all others. */
   readonly onStopAsked?: () => void;
+  /** Returns why another worker of this machine is not ready, if any. */
+  readonly machineProblem?: () => string | undefined;
   /** Reports the progress of slow steps during startup or shutdown. */
   readonly onProgress?: (line: string) => void;
   /** Called when the node has failed and is stopping by itself. */
@@ -352,6 +355,11 @@ export class Node {
     return this.store.notServing;
   }
 
+  /** The reason why no other node should be stopped now, or undefined if this node is ready. */
+  get notReady(): string | undefined {
+    return this.logHealth.problem ?? this.store.notReady;
+  }
+
   /**
    * Stops the node gracefully. It keeps serving while it hands its primary and leader roles over to others. It then
    * stops accepting requests, completes those already accepted, writes its values and releases everything. Idempotent.
@@ -366,6 +374,7 @@ export class Node {
     const { config } = this;
     // The client port first: binding it is what claims a place of the default layout.
     await this.clientServer.listen(config.clientListen);
+    checkWorkerCount(config.machine ?? { id: config.nodeId, workers: 1, dataFolder: config.dataFolder });
     await this.plane.open(this.service);
     await this.redisPorts.open();
     this.activity.start();
@@ -581,7 +590,7 @@ export class Node {
       access: this.service.access,
       health: () => healthOf(this.notServing),
       metrics: () => withTimeout(this.commitGauge.refresh(), SCRAPE_WAIT_MS).then(() => expose(this.metrics)),
-      readiness: () => healthOf(this.logHealth.problem ?? this.store.notReady),
+      readiness: () => healthOf(this.notReady ?? this.listener.machineProblem?.()),
       overview: (sinceMs, authContext) => this.overviews.read(sinceMs, authContext),
       keys: new KeyLookup(this.service),
       hostNames: [this.config.advertiseHost],

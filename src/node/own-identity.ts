@@ -32,8 +32,8 @@ export function newNodeIdentity(config: NodeConfig): NodeIdentity {
     newestVersion: NEWEST_CLUSTER_VERSION,
     clusterVersion: FIRST_CLUSTER_VERSION,
     redisClusterAddress: '',
-    machine: '',
-    workers: 0,
+    machine: config.machine?.id ?? '',
+    workers: config.machine?.workers ?? 0,
     zone: config.ecc?.zone ?? '',
   };
 }

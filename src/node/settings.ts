@@ -44,6 +44,15 @@ export const SETTINGS = {
     description: 'number of nodes in the default layout',
     default: `${DEFAULT_NODES.ecc} in ecc mode, ${DEFAULT_NODES.raft} in raft mode`,
   },
+  workers: {
+    kind: 'whole number',
+    description:
+      'number of node processes, to use several cores; they share --max-memory and one vote, and use the ports that ' +
+      'follow the given ones',
+    helpValue: 'N',
+    default: 1,
+    onlyIn: 'ecc',
+  },
   /** This is not named `port`, because Kubernetes sets DCACHE_PORT in all pods next to a service named dcache. */
   basePort: {
     kind: 'whole number',

@@ -45,7 +45,10 @@ const SAID_OTHERWISE: readonly SettingName[] = [
 ];
 
 export function startLine(options: NodeOptions, config: NodeConfig, program: string): string {
-  const { nodeId, mode, founders, ecc, dataFolder } = config;
+  const { mode, founders, ecc, machine } = config;
+  // A worker is started by starting its machine.
+  const nodeId = machine?.id ?? config.nodeId;
+  const { dataFolder } = machine ?? config;
   const { peers = [], configFile } = options;
   const place = peers.length > 0 ? ['--peers', peers.join(',')] : ['--nodes', String(founders.length)];
   const code = ecc === undefined ? [] : ['--k', String(ecc.k), '--m', String(ecc.m)];

@@ -24,6 +24,8 @@ export interface ClusterShape {
   readonly nodes: number;
   /** ecc mode: the code RS(k, m), by the number of nodes if left out. */
   readonly code?: { readonly k: number; readonly m: number };
+  /** The number of workers of each planned node, in ecc mode. */
+  readonly workers?: number;
   /** Flags of Node itself, such as --cpu-prof. */
   readonly execArgv?: readonly string[];
 }
@@ -84,7 +86,7 @@ export class ProcessCluster {
 
   /** Plans nodes of these names, with ports of their own. */
   async plan(...ids: string[]): Promise<void> {
-    const ports = await freePorts(7 * ids.length);
+    const ports = await freePorts(7 * ids.length, this.shape.workers);
     const next = (): string => `127.0.0.1:${ports.pop()}`;
     for (const id of ids) {
       const ofNodes = { client: next(), control: next(), data: next(), http: next() };
@@ -194,14 +196,15 @@ export class ProcessCluster {
   }
 
   private flagsOf(id: string): Record<string, string> {
-    const { mode, code } = this.shape;
+    const { mode, code, workers } = this.shape;
     const { client, control, data, http, redis, redisCluster, sentinel } = this.planOf(id);
     const peers = this.founders.map((founder) => `${founder}=${this.planOf(founder).control}`).join(',');
     const ofRedis = { 'redis-listen': redis, 'redis-cluster-listen': redisCluster, 'sentinel-listen': sentinel };
     const listen = { listen: client, 'control-listen': control, 'http-listen': http, ...ofRedis };
     const ofMode = mode === 'raft' ? {} : { 'data-listen': data };
     const ofCode = code === undefined ? {} : { k: String(code.k), m: String(code.m) };
-    return { mode, id, peers, 'data-dir': `data-${id}`, ...listen, ...ofMode, ...ofCode };
+    const ofWorkers = workers === undefined ? {} : { workers: String(workers) };
+    return { mode, id, peers, 'data-dir': `data-${id}`, ...listen, ...ofMode, ...ofCode, ...ofWorkers };
   }
 }
 

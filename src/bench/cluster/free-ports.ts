@@ -10,16 +10,23 @@ const handedOut = new Set<number>();
 /**
  * Returns random free ports on 127.0.0.1. On Linux they are also claimed, so that no other process allocating ports
  * this way gets them.
+ * @param width The number of consecutive ports that each returned one begins.
  */
-export async function freePorts(count: number): Promise<number[]> {
+export async function freePorts(count: number, width = 1): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
     const port = FIRST + Math.floor(Math.random() * (LAST - FIRST));
-    if (handedOut.has(port) || !(await isFree(port)) || !(await claim(port))) continue;
-    handedOut.add(port);
-    ports.push(port);
+    let taken = 0;
+    while (taken < width && (await tryTake(port + taken))) taken++;
+    if (taken === width) ports.push(port);
   }
   return ports;
+}
+
+async function tryTake(port: number): Promise<boolean> {
+  if (handedOut.has(port) || !(await isFree(port)) || !(await claim(port))) return false;
+  handedOut.add(port);
+  return true;
 }
 
 /**

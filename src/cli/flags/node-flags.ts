@@ -58,6 +58,7 @@ export const nodeFlags = {
 const NOT_PASSED_ON: readonly SettingName[] = [
   'mode',
   'nodes',
+  'workers',
   'basePort',
   'k',
   'm',

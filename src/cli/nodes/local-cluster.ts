@@ -9,7 +9,7 @@ import type { ClusterReport } from '../../reports/cluster-report.js';
 import { READS_VALUES } from '../../reports/status/sentences.js';
 import { typedBy } from '../../reports/status/typed-commands.js';
 import { dialerOfEnvironment } from '../flags/credentials.js';
-import { DcacheError } from '../../base/errors.js';
+import { DcacheError, EXIT_RESTART } from '../../base/errors.js';
 import type { Mode } from '../../base/ids.js';
 import type { Code } from '../../cluster/code-layout.js';
 import { defaultNode } from '../../cluster/default-layout.js';
@@ -19,7 +19,7 @@ import { terminalWidth } from '../output/output.js';
 import { programName } from '../hints/program.js';
 import { startCommand } from '../hints/start-command.js';
 import { statusTable } from '../tables/status-table.js';
-import { SupervisedNode } from './supervised-node.js';
+import { type NodeExit, sharedEnvironment, SupervisedNode } from './supervised-node.js';
 import { ClusterShutdown } from './cluster-shutdown.js';
 
 const START_TIMEOUT_MS = 20_000;
@@ -142,7 +142,14 @@ function startNodeProcess(
   const { nodeId } = defaultNode(number);
   const folder = join(dataDir, shape.mode, nodeId);
   const flags = [...shapeFlags(shape), '--id', nodeId, '--data-dir', folder, '--log-level', logLevel, ...nodeArguments];
-  return new SupervisedNode(nodeId, folder, flags, () => say(`${nodeId} has exited and is restarting`));
+  // Except for `cluster restart`, a node stays down, so that the operator can inspect its log.
+  const restartAfterMs = ({ code }: NodeExit): number | undefined => {
+    if (code !== EXIT_RESTART) return undefined;
+    say(`${nodeId} has exited and is restarting`);
+    return 0;
+  };
+  const environment = sharedEnvironment(process.env);
+  return new SupervisedNode({ nodeId, flags, environment, logFile: join(folder, 'node.log') }, { restartAfterMs });
 }
 
 /** Waits until all nodes are up and a leader is elected. Rejects as soon as a node exits. */

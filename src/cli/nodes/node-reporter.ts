@@ -4,6 +4,7 @@
  */
 import { openLogger } from '../../system/logger.js';
 import type { DcacheError } from '../../base/errors.js';
+import { workerId } from '../../cluster/membership/machines.js';
 import type { NodeOptions } from '../../node/node-options.js';
 
 export interface NodeReporter {
@@ -17,10 +18,15 @@ export interface NodeReporter {
 /** Returns a JSON reporter, or undefined if JSON logging was not requested. */
 export async function jsonReporter({
   id,
+  worker = 1,
   logFormat,
-}: Pick<NodeOptions, 'id' | 'logFormat'>): Promise<NodeReporter | undefined> {
+}: Pick<NodeOptions, 'id' | 'worker' | 'logFormat'>): Promise<NodeReporter | undefined> {
   if (logFormat !== 'json') return undefined;
-  const { logger, close } = await openLogger({ level: 'info', format: 'json', fields: { node: id } });
+  const { logger, close } = await openLogger({
+    level: 'info',
+    format: 'json',
+    fields: { node: id && workerId(id, worker) },
+  });
   return {
     say: (line) => logger.info({}, line),
     complain: ({ code, message }) => logger.fatal({ code }, message),

@@ -10,6 +10,7 @@ import type { NodeOptions } from '../../node/node-options.js';
 import { startNode } from '../../node/start-node.js';
 import { programName } from '../hints/program.js';
 import { isOrphan } from './supervised-node.js';
+import { SupervisorChannel } from './worker-channel.js';
 import { standardWriter } from '../../system/line-writer.js';
 import { exitBySignal, handleStopSignals } from '../../system/stop-signals.js';
 
@@ -36,8 +37,10 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
     );
   };
   const stopSignal = nextStopSignal(warnOfUnwrittenValues);
+  const supervisor = options.worker === undefined ? undefined : new SupervisorChannel();
   try {
     const listener = {
+      machineProblem: () => supervisor?.problem,
       onView: (view: ClusterView, ecc: EccReport | undefined) => narrate.view(view, ecc),
       onObstacle: (message: string | undefined) => narrate.obstacle(message),
       onFailure: onFailed,
@@ -53,9 +56,12 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       if (node.redisAddress !== '') say(`${nodeId} serves Redis clients on ${node.redisAddress}`);
       const { address, masterName } = node.sentinelPort ?? {};
       if (address !== undefined) say(`${nodeId} serves Sentinel clients on ${address} (master name ${masterName})`);
-      narrate.begin(node.config.ecc);
+      // The first worker describes the cluster for the whole machine.
+      if ((options.worker ?? 1) === 1) narrate.begin(node.config.ecc);
+      supervisor?.open(() => node.notReady);
       const why = await Promise.race([stopSignal.received, asked, failed]);
       const withAll = why === 'stopped';
+      supervisor?.onStopping(why === undefined ? 'signal' : withAll ? 'cluster-stop' : 'restart');
       const patience =
         node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
       say(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
@@ -71,6 +77,7 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
   } finally {
     // Also of a node that could not start: the channel to its supervisor keeps a process alive that listens to it.
     stopSignal.forget();
+    supervisor?.close();
   }
 }
 
@@ -164,8 +171,8 @@ interface StopSignal {
 }
 
 /**
- * The first signal asks the node to stop, and a later one terminates the process after `beforeForcedExit`. A node of `cluster start` also
- * stops when the channel to that process closes, whether on purpose or because the process has died.
+ * The first signal asks the node to stop, and a later one terminates the process after `beforeForcedExit`. A supervised child also
+ * stops when the channel to its parent closes, whether on purpose or because the process has died.
  */
 function nextStopSignal(beforeForcedExit: () => void): StopSignal {
   let stop: () => void = () => undefined;

@@ -1,12 +1,12 @@
 /**
- * Runs a node as a child process of `cluster start`. The node is restarted if it exits with EXIT_RESTART, its response
- * to `cluster restart`. After any other exit it stays down, so that the operator can inspect its log.
+ * Runs a node as a child process, for `cluster start` and for `node start --workers`. The owner decides after which
+ * exits it is restarted. The node stops by itself when this process is gone.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { EXIT_RESTART } from '../../base/errors.js';
+import type { MachineReadiness, WorkerMessage } from './worker-channel.js';
 
 const DCACHE = fileURLToPath(new URL('../../../bin/dcache', import.meta.url));
 
@@ -17,6 +17,7 @@ const DCACHE = fileURLToPath(new URL('../../../bin/dcache', import.meta.url));
 const OF_ONE_NODE = [
   'DCACHE_ID',
   'DCACHE_PEERS',
+  'DCACHE_WORKERS',
   'DCACHE_LISTEN',
   'DCACHE_CONTROL_LISTEN',
   'DCACHE_DATA_LISTEN',
@@ -51,27 +52,40 @@ export interface NodeExit {
   readonly how: string;
 }
 
+export interface NodeLaunch {
+  readonly nodeId: string;
+  /** The flags for `node start`. */
+  readonly flags: readonly string[];
+  readonly environment: NodeJS.ProcessEnv;
+  /** The file for the node's output, or empty if it shares the output of this process. */
+  readonly logFile: string;
+}
+
+export interface Supervision {
+  /** Returns the delay before a restart, or undefined if the node stays down. It is not called after `stop` or `kill`. */
+  readonly restartAfterMs: (exit: NodeExit) => number | undefined;
+  readonly onMessage?: (message: WorkerMessage) => void;
+}
+
 export class SupervisedNode {
   readonly nodeId: string;
   readonly logFile: string;
   /** Resolves with the node's final exit, that is, one not followed by a restart. */
   readonly exited: Promise<NodeExit>;
-  private readonly flags: readonly string[];
-  private readonly onRestart: () => void;
+  private readonly launch: NodeLaunch;
+  private readonly supervision: Supervision;
   private child: ChildProcess;
   private stopping = false;
+  /** Set while the node waits for its restart. */
+  private pendingRestart: { readonly timer: NodeJS.Timeout; readonly after: NodeExit } | undefined;
   private resolveExited: (exit: NodeExit) => void = () => undefined;
 
-  /**
-   * @param folder The directory for the node's data and log.
-   * @param flags The flags for `node start`.
-   */
-  constructor(nodeId: string, folder: string, flags: readonly string[], onRestart: () => void) {
-    this.nodeId = nodeId;
-    this.flags = flags;
-    this.onRestart = onRestart;
-    this.logFile = join(folder, 'node.log');
-    mkdirSync(folder, { recursive: true });
+  constructor(launch: NodeLaunch, supervision: Supervision) {
+    this.nodeId = launch.nodeId;
+    this.logFile = launch.logFile;
+    this.launch = launch;
+    this.supervision = supervision;
+    if (this.logFile !== '') mkdirSync(dirname(this.logFile), { recursive: true });
     this.exited = new Promise((resolve) => (this.resolveExited = resolve));
     this.child = this.spawn();
   }
@@ -86,37 +100,55 @@ export class SupervisedNode {
    * node that is still loading its code.
    */
   stop(): void {
-    this.stopping = true;
+    this.endRestarts();
     if (this.child.connected) this.child.disconnect();
   }
 
   kill(): void {
-    this.stopping = true;
+    this.endRestarts();
     this.child.kill('SIGKILL');
   }
 
+  /** A message to a node that is exiting is dropped. */
+  send(message: MachineReadiness): void {
+    if (this.child.connected) this.child.send(message, () => undefined);
+  }
+
+  private endRestarts(): void {
+    this.stopping = true;
+    if (this.pendingRestart === undefined) return;
+    clearTimeout(this.pendingRestart.timer);
+    this.resolveExited(this.pendingRestart.after);
+  }
+
   private spawn(): ChildProcess {
-    const log = openSync(this.logFile, 'a');
-    const child = spawn(process.execPath, [DCACHE, 'node', 'start', ...this.flags], {
+    const log = this.logFile === '' ? 'inherit' : openSync(this.logFile, 'a');
+    const child = spawn(process.execPath, [DCACHE, 'node', 'start', ...this.launch.flags], {
       // By the channel a node notices when this process is gone (run-node.ts).
       stdio: ['ignore', log, log, 'ipc'],
       // Ctrl-C reaches the whole terminal group; the nodes are told to stop by this process, in its own time.
       detached: true,
       // "1", and not "true": the program may have been replaced by one of an earlier release.
-      env: { ...sharedEnvironment(process.env), DCACHE_SUPERVISED: '1' },
+      env: { ...this.launch.environment, DCACHE_SUPERVISED: '1' },
     });
-    closeSync(log);
-    child.once('exit', (code, signal) => {
-      if (code === EXIT_RESTART && !this.stopping) {
-        this.onRestart();
-        this.child = this.spawn();
-      } else
-        this.resolveExited({
-          code,
-          how: signal === null ? `exited with code ${code}` : `was killed by ${signal}`,
-        });
+    if (log !== 'inherit') closeSync(log);
+    child.on('message', (message: WorkerMessage) => this.supervision.onMessage?.(message));
+    child.once('exit', (code, signal) =>
+      this.onExit({ code, how: signal === null ? `exited with code ${code}` : `was killed by ${signal}` }),
+    );
+    child.on('error', (error) => {
+      if (child.pid === undefined) this.onExit({ code: null, how: `could not be started: ${error.message}` });
     });
-    child.once('error', (error) => this.resolveExited({ code: null, how: `could not be started: ${error.message}` }));
     return child;
+  }
+
+  private onExit(exit: NodeExit): void {
+    const delayMs = this.stopping ? undefined : this.supervision.restartAfterMs(exit);
+    if (delayMs === undefined) return this.resolveExited(exit);
+    const timer = setTimeout(() => {
+      this.pendingRestart = undefined;
+      this.child = this.spawn();
+    }, delayMs);
+    this.pendingRestart = { timer, after: exit };
   }
 }

@@ -5,6 +5,8 @@ import { nodeFlags, nodeOptions } from '../../flags/node-flags.js';
 import { jsonReporter, type NodeReporter } from '../../nodes/node-reporter.js';
 import { reaching } from '../../hints/connection-hints.js';
 import { runNode } from '../../nodes/run-node.js';
+import { runMachine } from '../../nodes/run-machine.js';
+import { withWorkerOptions } from '../../nodes/worker-channel.js';
 import { standardWriter } from '../../../system/line-writer.js';
 
 export default class NodeStart extends BaseCommand {
@@ -27,15 +29,17 @@ export default class NodeStart extends BaseCommand {
     // Also for what is wrong with the flags.
     this.voice = await jsonReporter({ logFormat: process.env['DCACHE_LOG_FORMAT'] });
     const { flags } = await this.parse(NodeStart);
-    const options = await nodeOptions(flags);
+    const options = withWorkerOptions(await nodeOptions(flags));
     this.voice = await jsonReporter(options);
     // Standard output is the log's.
-    const end = await runNode(options, (line) => {
+    const say = (line: string): void => {
       const whole = reaching(line);
       if (this.voice !== undefined) this.voice.say(whole);
       else if (!this.jsonEnabled()) standardWriter(2).write(`${whole}\n`);
-    });
-    if (end === 'to-restart') process.exitCode = EXIT_RESTART;
+    };
+    const isSupervisor = (options.workers ?? 1) > 1 && options.worker === undefined;
+    if (isSupervisor) process.exitCode = await runMachine(options, this.argv, say);
+    else if ((await runNode(options, say)) === 'to-restart') process.exitCode = EXIT_RESTART;
     await this.voice?.close();
   }
 

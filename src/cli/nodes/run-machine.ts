@@ -1,0 +1,70 @@
+/** Runs `node start --workers N` in the foreground: one child process per worker, which share this process's output. */
+import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
+import { assert } from '../../base/assert.js';
+import { asDcacheError, DcacheError, EXIT_RESTART } from '../../base/errors.js';
+import { isFree } from '../../bench/cluster/free-ports.js';
+import { nodeNumberOf } from '../../cluster/default-layout.js';
+import { workerId } from '../../cluster/membership/machines.js';
+import { basePortOf, nodesOf, resolveConfig } from '../../node/config.js';
+import type { NodeOptions } from '../../node/node-options.js';
+import { checkWorkerCount, recordWorkerCount } from '../../node/workers/worker-count.js';
+import type { MachineConfig } from '../../node/workers/worker-options.js';
+import { readMachineLimits } from '../../system/machine-limits.js';
+import { handleStopSignals } from '../../system/stop-signals.js';
+import { MachineSupervisor } from './machine-supervisor.js';
+import { SupervisedNode } from './supervised-node.js';
+import { workerEnvironment } from './worker-channel.js';
+
+type Say = (line: string) => void;
+
+/**
+ * Resolves with the exit code once the machine has stopped. Rejects if the options are invalid, so that this is
+ * reported once instead of by every worker.
+ * @param flags The arguments from which `options` were parsed.
+ */
+export async function runMachine(options: NodeOptions, flags: readonly string[], say: Say): Promise<number> {
+  const { machine } = resolveConfig(options, await placeNumberOf(options), readMachineLimits());
+  assert(machine !== undefined, 'a machine has several workers');
+  checkWorkerCount(machine);
+  for (;;) {
+    const code = await runWorkers(machine, flags, say);
+    // An outer supervisor also replaces this process, which may give it new flags or a new release.
+    if (code !== EXIT_RESTART || options.supervised === true) return code;
+  }
+}
+
+async function runWorkers(machine: MachineConfig, flags: readonly string[], say: Say): Promise<number> {
+  const { id, workers } = machine;
+  const nodeIds = Array.from({ length: workers }, (_, i) => workerId(id, i + 1));
+  say(`${id} starts ${workers} workers: ${nodeIds.join(', ')}`);
+  const stopHandling = handleStopSignals({ onStop: () => supervisor.stop(), onForce: () => supervisor.kill() });
+  const supervisor = new MachineSupervisor({
+    nodeIds,
+    spawn: (nodeId, supervision) => {
+      const environment = workerEnvironment(id, nodeIds.indexOf(nodeId) + 1, workers);
+      return new SupervisedNode({ nodeId, flags, environment, logFile: '' }, supervision);
+    },
+    scheduler: eventLoopScheduler,
+    say,
+    onStarted: () => {
+      try {
+        recordWorkerCount(machine);
+      } catch (error) {
+        say(`${id} could not record its number of workers: ${asDcacheError(error).message}`);
+      }
+    },
+  });
+  return supervisor.finished().finally(stopHandling);
+}
+
+/** Returns the node of the default layout that supplies the defaults: the one named, or else the first free one. */
+async function placeNumberOf(options: NodeOptions): Promise<number> {
+  if (options.id !== undefined) return nodeNumberOf(options.id) ?? 1;
+  if (options.listen !== undefined || options.peers !== undefined) return 1;
+  const places = nodesOf(options);
+  for (let number = 1; number <= places; number++) if (await isFree(basePortOf(options) + number)) return number;
+  throw new DcacheError(
+    'PORT_IN_USE',
+    `all ${places} node ids of the default layout are in use; a second cluster needs another --base-port`,
+  );
+}
