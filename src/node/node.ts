@@ -533,7 +533,7 @@ export class Node {
     const startedAtMs = performance.now();
     const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
     try {
-      if (!withAll) await this.handOver();
+      if (!withAll && !this.isOnOnlyMachine) await this.handOver();
       const { requestsInFlight: requests } = this.store;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: completing the requests in flight');
       await Promise.all([this.redisPorts.close(DRAIN_MS), withTimeout(this.store.drain(), DRAIN_MS)]);
@@ -541,6 +541,12 @@ export class Node {
       await this.release(true);
     }
     this.logger.info({ elapsedMs: elapsedMs() }, 'stopped');
+  }
+
+  /** Whether all members are workers of this node's machine. They stop together, so none could take anything over. */
+  private get isOnOnlyMachine(): boolean {
+    const { view, config } = this;
+    return view?.voters.length === 1 && view.members.length === config.machine?.workers;
   }
 
   private async handOver(): Promise<void> {
