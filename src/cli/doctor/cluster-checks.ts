@@ -5,6 +5,7 @@ import { parseAddress } from '../../base/address.js';
 import { asDcacheError, reasonOf, UnsafeAddress } from '../../base/errors.js';
 import { startCommand } from '../hints/start-command.js';
 import { MORE_DISK, diskProblems, summary } from '../../reports/status/sentences.js';
+import { electorsUp } from '../../reports/status/machines.js';
 import { checkCertificate, type ShownCertificate } from './certificate-checks.js';
 import { ok, problem, warning, type Finding } from './finding.js';
 import { checkSettings } from './setting-checks.js';
@@ -85,10 +86,10 @@ function isDown({ check, state }: Finding, { nodes }: ClusterReport): boolean {
 }
 
 function checkService(report: ClusterReport): Finding {
-  const { nodes, up, needed } = report;
+  const { nodes, needed } = report;
   const down = nodes.filter((node) => !node.up);
-  const start = down.map((node) => startCommand(node, report)).join(' and ');
-  if (up < needed) return problem('cluster', summary(report), start);
+  const start = [...new Set(down.map((node) => startCommand(node, report)))].join(' and ');
+  if (electorsUp(report) < needed) return problem('cluster', summary(report), start);
   if (down.length > 0) return warning('cluster', summary(report), start);
   return ok('cluster', summary(report));
 }

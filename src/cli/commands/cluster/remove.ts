@@ -5,7 +5,7 @@ import { removeNode } from '../../../grpc/cluster-client.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, type Connection } from '../../base-command.js';
 import { reportSource, type ReportSource } from '../../report-source.js';
-import { serviceStateOf } from '../../../reports/status/cluster-state.js';
+import { faultToleranceOf, serviceStateOf } from '../../../reports/status/cluster-state.js';
 import { additionalWorkers, machineOf } from '../../../reports/status/machines.js';
 import { successorsOf, partOf, placesLeft, takersOf } from '../../../reports/status/node-places.js';
 
@@ -112,7 +112,10 @@ function progressOf(report: ClusterReport, node: string): string {
 
 function whatIsNext(before: ClusterReport, after: ClusterReport, node: string): string {
   if (placesLeft(before, node) === 0) return 'it held no shard positions: no data has to move';
-  if (placesLeft(after, node) === 0) return 'its shards have moved to other nodes: redundancy is intact';
+  if (placesLeft(after, node) === 0) {
+    const caveat = faultToleranceOf(after).zonesMayFail === 0 ? ', but no whole zone may fail' : '';
+    return `its shards have moved to other nodes: redundancy is intact${caveat}`;
+  }
   if (after.map !== undefined && serviceStateOf(after, after.map).type !== 'serving') {
     return (
       'other nodes are down as well, so no node takes over its shards: `dcache cluster recover --explain` ' +
