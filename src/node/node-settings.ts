@@ -28,9 +28,10 @@ import { parseBytes } from './option-checks.js';
 const PREFIX = 'config:';
 /** This entry outlives a reset of `maxmemory`, as data that exceeds the nodes' own limits may. */
 const LIMIT_WAS_SET = 'config:maxmemory-was-set';
+const KIB = 1024;
 const MIB = 1024 ** 2;
 
-type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'compression' | 'cgroup' | 'ecc'>;
+type OwnSettings = Pick<NodeConfig, 'memoryRules' | 'compression' | 'cgroup' | 'ecc' | 'machine'>;
 type Propose = (entries: readonly RegistryEntry[]) => Promise<void>;
 /** A value in its stored form, or why there is none. */
 type Parsed = string | { readonly problem: string };
@@ -89,10 +90,14 @@ export class NodeSettings implements LiveSettings {
     return micros < 0 ? Infinity : micros / 1000;
   }
 
+  get ownLimitBytes(): number {
+    return this.memory.maxBytes === Infinity ? 0 : this.memory.maxBytes;
+  }
+
   get values(): LiveSettings['values'] {
-    const { maxBytes, policy } = this.memory;
+    const { policy } = this.memory;
     return {
-      maxmemory: String(maxBytes === Infinity ? 0 : maxBytes),
+      maxmemory: String(this.machineLimitBytes),
       'maxmemory-policy': REDIS_POLICY_NAMES[policy],
       'slowlog-log-slower-than': this.overrides['slowlog-log-slower-than'] ?? String(SLOW_MS * 1000),
       timeout: this.overrides.timeout ?? '0',
@@ -115,7 +120,7 @@ export class NodeSettings implements LiveSettings {
     const { maxmemory, compression, 'maxmemory-policy': policy = '' } = overrides;
     memory.ceilingBytes = wasLimitSet ? ceilingBytes : undefined;
     if (maxmemory === undefined) memory.overrideBytes = undefined;
-    else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(Number(maxmemory), ceilingBytes);
+    else memory.overrideBytes = maxmemory === '0' ? Infinity : Math.min(this.shareOf(Number(maxmemory)), ceilingBytes);
     memory.policy = policyNamed(policy) ?? own.memoryRules.policy;
     this.packing.isOn = compression === undefined ? own.compression.isOn : compression === 'on';
     for (const listener of this.listeners) listener();
@@ -142,6 +147,23 @@ export class NodeSettings implements LiveSettings {
     });
     if ((changes.maxmemory ?? '') !== '') entries.push([LIMIT_WAS_SET, 'yes']);
     await this.propose(entries);
+  }
+
+  private get workers(): number {
+    return this.own.machine?.workers ?? 1;
+  }
+
+  /** The limit of all workers together, with the remainder that dividing it has dropped. */
+  private get machineLimitBytes(): number {
+    const { ownLimitBytes, workers } = this;
+    const sum = ownLimitBytes * workers;
+    const given = [Number(this.overrides.maxmemory), Math.ceil(sum / KIB) * KIB];
+    return given.find((bytes) => Math.floor(bytes / workers) === ownLimitBytes) ?? sum;
+  }
+
+  /** Returns this node's part of a machine's limit. A machine with another number of workers may have validated it. */
+  private shareOf(bytes: number): number {
+    return Math.min(Math.max(Math.floor(bytes / this.workers), this.leastBytes), MAX_MAX_MEMORY_BYTES);
   }
 
   private get leastBytes(): number {
@@ -174,9 +196,12 @@ export class NodeSettings implements LiveSettings {
 
   private parseLimit(text: string): Parsed {
     const bytes = text === 'off' ? 0 : (parseBytes(text) ?? NaN);
-    const { leastBytes, ceilingBytes } = this;
-    if (bytes !== 0 && !(bytes >= leastBytes && bytes <= MAX_MAX_MEMORY_BYTES))
-      return { problem: `argument must be a memory value from ${leastBytes / MIB}mb to 16gb, or 0 for no limit` };
+    const { workers } = this;
+    const [leastBytes, ceilingBytes] = [this.leastBytes * workers, this.ceilingBytes * workers];
+    if (bytes !== 0 && !(bytes >= leastBytes && bytes <= MAX_MAX_MEMORY_BYTES * workers))
+      return {
+        problem: `argument must be a memory value from ${leastBytes / MIB}mb to ${16 * workers}gb, or 0 for no limit`,
+      };
     if (bytes > ceilingBytes)
       return { problem: `this node's cgroup allows at most ${Math.floor(ceilingBytes / MIB)}mb` };
     return String(bytes);

@@ -20,6 +20,8 @@ export type SettingChanges = Readonly<Record<string, string>>;
 export interface LiveSettings {
   /** The values in force on this node, as CONFIG GET reports them. */
   readonly values: Readonly<Record<LiveSetting, string>>;
+  /** This node's part of `maxmemory`, which the workers of a machine share. It is 0 without a limit. */
+  readonly ownLimitBytes: number;
   /** The values that have been set for the cluster, and override those of the nodes. */
   readonly overrides: Readonly<Partial<Record<LiveSetting, string>>>;
   /** Calls `listener` after each change, until the returned function is called. */

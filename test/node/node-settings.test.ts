@@ -51,3 +51,11 @@ test('the table of client-side caches follows the limit', async () => {
   await settings.change({ maxmemory: '16mb' });
   expect(rules.pairsLeft).toBe(nearRules(10, { maxBytes: 16 * MIB }).pairsLeft - 1);
 });
+
+test('workers share the limit, and report that of their machine', async () => {
+  const settings = fakeSettings(resolveConfig({ workers: 3, maxMemory: '1gb' }, 1));
+  expect(settings.values.maxmemory).toBe(String(1024 * MIB));
+  await settings.change({ maxmemory: '30gb' });
+  expect([settings.memoryRules.maxBytes, settings.values.maxmemory]).toEqual([10_240 * MIB, String(30_720 * MIB)]);
+  await expect(settings.change({ maxmemory: '20mb' })).rejects.toThrow('from 45mb to 48gb');
+});
