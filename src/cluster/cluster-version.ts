@@ -62,7 +62,9 @@ export const CLUSTER_VERSIONS = [
   {
     version: 9,
     release: '0.4.0',
-    switchesOn: 'collection elements of up to 16 MiB; transactions across partitions; the commands of Valkey 9',
+    switchesOn:
+      'collection elements of up to 16 MiB; transactions across partitions; the commands of Valkey 9; ' +
+      'live settings; workers; less cleaning of small stores in raft mode',
   },
 ] as const satisfies readonly ClusterVersion[];
 
