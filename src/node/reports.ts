@@ -11,6 +11,7 @@ import type { Dialer } from '../security/dialer.js';
 import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../grpc/cluster-client.js';
 import { DcacheError } from '../base/errors.js';
 import type { MapReport } from '../cluster/map/map-report.js';
+import { isAdditionalWorker } from '../cluster/membership/machines.js';
 import type { Member } from '../cluster/membership/members.js';
 import type { Founder, NodeIdentity } from '../cluster/membership/node-identity.js';
 import type { ClusterView } from '../cluster/view.js';
@@ -137,6 +138,7 @@ export class Reports {
       ecc: plane.ecc && config.ecc && { ...eccReport(plane.ecc, config.ecc), persistence: persistence?.report },
       supervised: this.deps.restart !== undefined,
       startCommand: this.deps.startCommand,
+      workerOf: isAdditionalWorker(config.nodeId, speaker) ? speaker.machine : undefined,
       snapshots: (sending ?? []).flatMap((snapshot) => snapshotReport(snapshot, view)),
     };
   }
@@ -268,6 +270,7 @@ function downReport(member: ListedNode, mode: string): Omit<NodeReport, 'startCo
     ...addresses,
     nodeId,
     raftId,
+    workerOf: member.workerOf,
     up: false,
     ecc: undefined,
     supervised: false,

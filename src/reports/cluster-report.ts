@@ -71,6 +71,8 @@ export interface NodeReport {
    * reported. Empty if it is unknown, and for a node of release 0.2.0.
    */
   readonly startCommand: string;
+  /** The machine of an additional worker, even if that is down. Undefined for every other node. */
+  readonly workerOf?: string | undefined;
   /** The snapshots that the node is sending to followers. */
   readonly snapshots: readonly SnapshotReport[];
 }

@@ -88,7 +88,7 @@ export class Participant {
       hasTakenOver: () => this.hasTakenOver,
       connected: () => transport.connected(),
       handOverLeadership: () => this.handOverLeadership(),
-      whenDrained: (nodeId, remove) => this.ecc?.drains?.drain(nodeId, remove) ?? remove(),
+      whenDrained: (nodeId, remove, workers) => this.ecc?.drains?.drain(nodeId, remove, workers) ?? remove(),
     });
     const { raft } = this;
     const { members, users } = state;

@@ -7,13 +7,14 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { isMode } from '../../base/ids.js';
 import { defaultDataFolder, defaultNode, nodeNumberOf } from '../../cluster/default-layout.js';
 import type { ClusterReport, NodeReport } from '../../reports/cluster-report.js';
+import { machineOf } from '../../reports/status/machines.js';
 import * as anywhere from '../../reports/status/start-command.js';
 import { quoted } from '../../base/shell-words.js';
 import { programName } from './program.js';
 
 /** Returns the command that restarts a node. */
 export function startCommand(node: NodeReport, { nodes }: Pick<ClusterReport, 'nodes'>): string {
-  const dataFolder = node.startCommand === '' ? neighbourFolder(node.nodeId, nodes) : undefined;
+  const dataFolder = node.startCommand === '' ? neighbourFolder(machineOf(node), nodes) : undefined;
   const folderFlag = dataFolder === undefined ? '' : ` --data-dir ${quoted(dataFolder)}`;
   return anywhere.startCommand(node, { nodes }, { program: programName(), folderFlag });
 }

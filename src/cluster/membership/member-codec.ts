@@ -2,7 +2,7 @@
  * This module encodes members and member commands for log entries, the contexts of membership changes, and snapshots.
  * The bytes are stored on disk and sent on the wire, so any change needs a new format number.
  *
- *   member  := raftId nodeId controlAddress clientAddress httpAddress dataAddress admittedIncarnation
+ *   member  := raftId nodeId controlAddress clientAddress httpAddress dataAddress admittedIncarnation workerOf
  *                                                                          (numbers: varint; strings: length and UTF-8)
  *   command := ENTRY_KIND.members format(1 byte) kind(1 byte) fields
  *   members := format(1 byte) clusterId nextRaftId count expected* count founder* count member* version keyEvents persist
@@ -10,7 +10,8 @@
  *
  * Format 5 adds keyEvents to format 4, and is written once keyEvents has been set. Format 6 adds persist (its index in
  * PERSISTS, 1 byte), and is written once persist has been set. Format 7 adds the registry (registry.ts), once that has
- * been changed. Older formats are still read: format 3 has no version,
+ * been changed. Format 8 adds workerOf, and a byte that tells whether a registry follows. It is written only where a
+ * member is an additional worker, which requires cluster version 9. Older formats are still read: format 3 has no version,
  * format 2 also lacks admittedIncarnation, and format 1 also lacks dataAddress. Format 3 is written until the cluster
  * version rises above the first, and afterwards for commands whose encoding has not changed.
  */
@@ -23,9 +24,10 @@ import { readNodeId, readText, writeText, readFormat } from '../field-codec.js';
 import { type Member, type MemberCommand, type Members, type Persist, PERSISTS } from './members.js';
 import { readRegistry, writeRegistry } from './registry.js';
 
-const FORMAT = 7;
+const FORMAT = 8;
+const WITHOUT_WORKERS = 7;
 const WITHOUT_REGISTRY = 6;
-/** Stands for an unset `persist` in format 7. */
+/** Stands for an unset `persist` from format 7 on. */
 const NO_PERSIST = 255;
 const WITHOUT_PERSIST = 5;
 const WITHOUT_KEY_EVENTS = 4;
@@ -47,19 +49,23 @@ const FORMAT_OF: Readonly<Partial<Record<MemberCommand['type'], number>>> = {
   'raise-version': WITHOUT_KEY_EVENTS,
   'key-events': WITHOUT_PERSIST,
   persist: WITHOUT_REGISTRY,
-  registry: FORMAT,
+  registry: WITHOUT_WORKERS,
 };
 
+function formatFor(members: readonly Member[], withoutWorkers = WITHOUT_VERSION): number {
+  return members.some(({ workerOf }) => workerOf !== undefined) ? FORMAT : withoutWorkers;
+}
+
 export function encodeMemberCommand(command: MemberCommand): Uint8Array<ArrayBuffer> {
-  const format = FORMAT_OF[command.type] ?? WITHOUT_VERSION;
+  const format = formatFor(command.type === 'update' ? [command.member] : [], FORMAT_OF[command.type]);
   const writer = new ByteWriter().uint8(ENTRY_KIND.members).uint8(format).uint8(KIND[command.type]);
   switch (command.type) {
     case 'found':
       writeText(writer, command.clusterId);
-      writeMembers(writer, command.founders);
+      writeMembers(writer, command.founders, format);
       return writer.finish();
     case 'update':
-      writeMember(writer, command.member);
+      writeMember(writer, command.member, format);
       return writer.finish();
     case 'expect':
     case 'unexpect':
@@ -115,8 +121,9 @@ function readCommand(reader: ByteReader, format: number): MemberCommand {
 
 /** Encodes the context of a membership change, which lists the members that it adds. */
 export function encodeAddedMembers(added: readonly Member[]): Uint8Array<ArrayBuffer> {
-  const writer = new ByteWriter().uint8(WITHOUT_VERSION);
-  writeMembers(writer, added);
+  const format = formatFor(added);
+  const writer = new ByteWriter().uint8(format);
+  writeMembers(writer, added, format);
   return writer.finish();
 }
 
@@ -135,17 +142,18 @@ export function encodeMembers(members: Members): Uint8Array<ArrayBuffer> {
   const { version, keyEvents, persist, registry } = members;
   const earlier = version > FIRST_CLUSTER_VERSION ? WITHOUT_KEY_EVENTS : WITHOUT_VERSION;
   const withSettings = persist !== undefined ? WITHOUT_REGISTRY : keyEvents !== undefined ? WITHOUT_PERSIST : earlier;
-  const format = registry === undefined ? withSettings : FORMAT;
+  const format = formatFor(members.list, registry === undefined ? withSettings : WITHOUT_WORKERS);
   const writer = new ByteWriter().uint8(format);
   writeText(writer, members.clusterId ?? '');
   writer.varint(members.nextRaftId).varint(members.expected.length);
   for (const nodeId of members.expected) writeText(writer, nodeId);
   writer.varint(members.founders.length);
   for (const raftId of members.founders) writer.varint(raftId);
-  writeMembers(writer, members.list);
+  writeMembers(writer, members.list, format);
   if (format > WITHOUT_VERSION) writer.varint(version);
   if (format > WITHOUT_KEY_EVENTS) writeText(writer, keyEvents ?? '');
   if (format > WITHOUT_PERSIST) writer.uint8(persist === undefined ? NO_PERSIST : PERSISTS.indexOf(persist));
+  if (format > WITHOUT_WORKERS) writer.uint8(registry === undefined ? 0 : 1);
   if (registry !== undefined) writeRegistry(writer, registry);
   return writer.finish();
 }
@@ -169,15 +177,19 @@ export function decodeMembers(bytes: Uint8Array): Members {
   const settings = {
     ...(format > WITHOUT_KEY_EVENTS && { keyEvents: readText(reader) }),
     ...(format > WITHOUT_PERSIST && readOptionalPersist(reader)),
-    ...(format > WITHOUT_REGISTRY && { registry: readRegistry(reader) }),
+    ...(readHasRegistry(reader, format) && { registry: readRegistry(reader) }),
   };
   reader.end();
   return { clusterId, nextRaftId, expected, founders, list, version, ...settings };
 }
 
-function writeMembers(writer: ByteWriter, members: readonly Member[]): void {
+function readHasRegistry(reader: ByteReader, format: number): boolean {
+  return format > WITHOUT_WORKERS ? reader.uint8() !== 0 : format > WITHOUT_REGISTRY;
+}
+
+function writeMembers(writer: ByteWriter, members: readonly Member[], format: number): void {
   writer.varint(members.length);
-  for (const member of members) writeMember(writer, member);
+  for (const member of members) writeMember(writer, member, format);
 }
 
 function readMembers(reader: ByteReader, format: number): readonly Member[] {
@@ -187,11 +199,12 @@ function readMembers(reader: ByteReader, format: number): readonly Member[] {
   return members;
 }
 
-function writeMember(writer: ByteWriter, member: Member): void {
+function writeMember(writer: ByteWriter, member: Member, format: number): void {
   writer.varint(member.raftId);
   const { nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation } = member;
   for (const text of [nodeId, controlAddress, clientAddress, httpAddress, dataAddress]) writeText(writer, text);
   writer.varint(admittedIncarnation);
+  if (format > WITHOUT_WORKERS) writeText(writer, member.workerOf ?? '');
 }
 
 function readMember(reader: ByteReader, format: number): Member {
@@ -203,7 +216,9 @@ function readMember(reader: ByteReader, format: number): Member {
   const httpAddress = readText(reader);
   const dataAddress = format < FIRST_WITH_DATA_ADDRESS ? '' : readText(reader);
   const admittedIncarnation = format < FIRST_WITH_INCARNATION ? 0 : reader.varint();
-  return { raftId, nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation };
+  const member = { raftId, nodeId, controlAddress, clientAddress, httpAddress, dataAddress, admittedIncarnation };
+  const workerOf = format > WITHOUT_WORKERS ? readText(reader) : '';
+  return workerOf === '' ? member : { ...member, workerOf };
 }
 
 function readOptionalPersist(reader: ByteReader): Pick<Members, 'persist'> {

@@ -29,6 +29,8 @@ export interface Member {
    * is not updated for later incarnations.
    */
   readonly admittedIncarnation: number;
+  /** The machine of an additional worker (machines.ts), from version 9 on. It is omitted for every other node. */
+  readonly workerOf?: string;
 }
 
 /**
@@ -173,6 +175,7 @@ export function sameMember(a: Member, b: Member): boolean {
     a.clientAddress === b.clientAddress &&
     a.httpAddress === b.httpAddress &&
     a.dataAddress === b.dataAddress &&
-    a.admittedIncarnation === b.admittedIncarnation
+    a.admittedIncarnation === b.admittedIncarnation &&
+    a.workerOf === b.workerOf
   );
 }

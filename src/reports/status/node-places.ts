@@ -23,9 +23,9 @@ export function partOf({ map, nodes }: ClusterReport, nodeId: string): NodePart 
   };
 }
 
-/** Returns the number of groups in which the node has a shard position. */
-export function placesLeft(report: ClusterReport, nodeId: string): number {
-  return placesOfGroups(report).filter(({ holders }) => holders.includes(nodeId)).length;
+/** Returns the number of shard positions that these nodes hold. */
+export function placesLeft(report: ClusterReport, ...nodeIds: readonly string[]): number {
+  return placesOfGroups(report).flatMap(({ holders }) => holders.filter((holder) => nodeIds.includes(holder))).length;
 }
 
 /** Returns the nodes that now hold the shard positions that this node held before. */
@@ -48,15 +48,20 @@ export interface Successors {
 }
 
 /**
- * Returns the nodes that would get this node's shard positions if it were replaced now, as
+ * Returns the nodes that would get these nodes' shard positions if they were replaced now, as
  * cluster/placement/replacement-plan.ts chooses them.
  */
-export function successorsOf(report: ClusterReport, nodeId: string): Successors {
+export function successorsOf(report: ClusterReport, ...nodeIds: readonly string[]): Successors {
   const groups = placesOfGroups(report);
-  const others = report.nodes.filter((node) => node.up && node.nodeId !== nodeId);
+  const others = report.nodes.filter((node) => node.up && !nodeIds.includes(node.nodeId));
   const zones = new Map(others.map((node) => [node.nodeId, node.ecc?.zone ?? '']));
   const zoneOf = (other: string): string => zones.get(other) ?? '';
-  const allotted = assignPositions(groups, (_, holder) => holder === nodeId, takersAmong(others, report), zoneOf);
+  const allotted = assignPositions(
+    groups,
+    (_, holder) => nodeIds.includes(holder),
+    takersAmong(others, report),
+    zoneOf,
+  );
   const isAnybodyOutside = ({ group }: { readonly group: number }): boolean =>
     others.some((other) => groups[group]?.holders.includes(other.nodeId) === false);
   const waiting = countsPlaces(report) ? allotted.filter(({ by }) => by === undefined).filter(isAnybodyOutside) : [];

@@ -3,6 +3,7 @@
  * the cluster knows. Pure.
  */
 import { basePortOf, nodeNumberOf } from '../../cluster/default-layout.js';
+import { workerCountOf } from '../../cluster/membership/machines.js';
 import type { ClusterReport, NodeReport } from '../cluster-report.js';
 import { machineOf } from './machines.js';
 
@@ -23,8 +24,12 @@ export function startCommand(
   { program, folderFlag } = ANYWHERE,
 ): string {
   if (node.startCommand !== '') return node.startCommand;
-  if (!isOfDefaultLayout(node)) return commandLine(node.nodeId, '... (as it was started before)', ANYWHERE.program);
-  return commandLine(node.nodeId, `${flagsOf(nodes)}${folderFlag}`, program);
+  const machine = machineOf(node);
+  const sibling = nodes.find((other) => machineOf(other) === machine && other.startCommand !== '');
+  if (sibling !== undefined) return sibling.startCommand;
+  if (!isOfDefaultLayout(node)) return commandLine(machine, '... (as it was started before)', ANYWHERE.program);
+  const workers = workerCountOf(nodes, machine);
+  return commandLine(machine, `${flagsOf(nodes)}${folderFlag}${workers > 1 ? ` --workers ${workers}` : ''}`, program);
 }
 
 /** The placeholder for the address of a machine that is unknown here. */
@@ -82,8 +87,8 @@ function commandLine(nodeId: string, flags: string, program: string): string {
   return `${program} node start --id ${nodeId} ${flags}`;
 }
 
-function isOfDefaultLayout({ nodeId, clientAddress }: NodeReport): boolean {
-  return basePortOf(nodeId, clientAddress) !== undefined;
+function isOfDefaultLayout(node: NodeReport): boolean {
+  return basePortOf(machineOf(node), node.clientAddress) !== undefined;
 }
 
 /** Returns the flags that are the same on all nodes. */

@@ -55,3 +55,11 @@ test('of one with addresses of its own it can only be said that they are needed'
   expect(joinCommand('n4', report)).toContain('--peers');
   expect(joinCommand('spare', clusterOf(undefined))).toContain('--peers');
 });
+
+test('workers belong to the default layout, and are started with their machine', () => {
+  const startCommand = 'dcache node start --id n1 --nodes 3 --workers 2';
+  const report = clusterOf(newMap(2, 1), { 1: { startCommand }, 3: { ...DOWN, nodeId: 'n2-w2', workerOf: 'n2' } });
+  const [, , down] = report.nodes;
+  expect(joinCommand('n4', report)).toBe('dcache node start --id n4 --nodes 3 --workers 2');
+  expect(down && startCommandOf(down, report)).toMatch(/--id n2 .* --workers 2$/);
+});

@@ -168,19 +168,18 @@ test('the way back is the groups that the new process life is in sync in, or the
 });
 
 describe('a machine with workers', () => {
-  const withFourth = (startCommand: string, map = MAP): ClusterReport => {
+  const withFourth = (workerOf: string | undefined, map = MAP): ClusterReport => {
     const three = report(map);
-    return { ...three, up: 4, nodes: [...three.nodes, node(4, { nodeId: 'n2-w2', role: 'worker', startCommand })] };
+    return { ...three, up: 4, nodes: [...three.nodes, node(4, { nodeId: 'n2-w2', role: 'worker', workerOf })] };
   };
 
   test('restarts once, unlike nodes that are only named like workers', () => {
-    expect(restartOrder(withFourth('dcache node start --id n2 --workers 2'), [])).toEqual(['n2', 'n3', 'n1']);
-    expect(restartOrder(withFourth('dcache node start --id n2-w2 --mode ecc'), [])).toContain('n2-w2');
+    expect(restartOrder(withFourth('n2'), [])).toEqual(['n2', 'n3', 'n1']);
+    expect(restartOrder(withFourth(undefined), [])).toContain('n2-w2');
   });
 
   test('restarts only if every group has k shards elsewhere', () => {
-    const command = 'dcache node start --id n2 --workers 2';
-    expect(absenceProblem(withFourth(command), 'n2')).toBeUndefined();
-    expect(absenceProblem(withFourth(command, newMap(3, 0)), 'n2')?.reason).toContain('fewer than 3 shards');
+    expect(absenceProblem(withFourth('n2'), 'n2')).toBeUndefined();
+    expect(absenceProblem(withFourth('n2', newMap(3, 0)), 'n2')?.reason).toContain('fewer than 3 shards');
   });
 });

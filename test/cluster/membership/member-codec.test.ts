@@ -10,6 +10,7 @@ import {
   encodeMembers,
 } from '../../../src/cluster/membership/member-codec.js';
 import { applyMemberCommand, NO_MEMBERS } from '../../../src/cluster/membership/members.js';
+import { EMPTY_REGISTRY } from '../../../src/cluster/membership/registry.js';
 import { member, someCommand, someMember, someMembers } from '../some-members.js';
 
 /** For each format, what it encodes and both directions. */
@@ -78,7 +79,7 @@ test('which events of keys are published outlives the log, in a format that is w
 });
 
 test('a later format is refused by number', () => {
-  expect(() => decodeMembers(Uint8Array.of(8))).toThrow('list of nodes of format 8, this version reads 1 to 7');
+  expect(() => decodeMembers(Uint8Array.of(9))).toThrow('list of nodes of format 9, this version reads 1 to 8');
 });
 
 test('until the cluster goes on to a second version, the list has the form that the first release reads', () => {
@@ -106,4 +107,19 @@ test.each(['off', 'stop'] as const)('persist %s is in the log and in snapshots',
   expect(decodeMemberCommand(encodeMemberCommand({ type: 'persist', persist }))).toEqual({ type: 'persist', persist });
   const members = { ...NO_MEMBERS, version: 5, keyEvents: 'Ex', persist };
   expect(decodeMembers(encodeMembers(members))).toEqual(members);
+});
+
+test('the machine of a worker is kept, in a format that is written only for workers', () => {
+  const worker = { ...member(2), workerOf: 'n1' };
+  const list = [member(1), worker];
+  expect(decodeAddedMembers(encodeAddedMembers(list))).toEqual(list);
+  expect(decodeMemberCommand(encodeMemberCommand({ type: 'update', member: worker }))).toMatchObject({
+    member: worker,
+  });
+  for (const settings of [{}, { registry: EMPTY_REGISTRY }]) {
+    const members = { ...NO_MEMBERS, list, version: 9, keyEvents: '', ...settings };
+    expect(decodeMembers(encodeMembers(members))).toEqual(members);
+  }
+  expect(encodeAddedMembers([member(1)])[0]).toBe(3);
+  expect(encodeMembers({ ...NO_MEMBERS, registry: EMPTY_REGISTRY })[0]).toBe(7);
 });

@@ -6,7 +6,12 @@
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { isNodeId, type NodeId, type RaftId } from '../../../base/ids.js';
-import { isAdditionalWorker, type WorkerLocations } from '../../../cluster/membership/machines.js';
+import {
+  isAdditionalWorker,
+  workerCountOf,
+  type WorkerLocations,
+  workersOf,
+} from '../../../cluster/membership/machines.js';
 import { encodeAddedMembers, encodeMemberCommand } from '../../../cluster/membership/member-codec.js';
 import { sameMember, type Member, type MemberCommand, type Persist } from '../../../cluster/membership/members.js';
 import {
@@ -39,6 +44,8 @@ const SMALL_CHANGE_BYTES = 64;
 
 /** The ticks between checks for a voter change or an address to record. */
 const TICKS_BETWEEN_LOOKS = 5;
+/** How many ticks a step of a machine's removal waits for the previous membership change to be applied. */
+const TICKS_PER_REMOVAL = 100;
 
 export interface MembershipDeps {
   readonly raft: RaftStateMachine;
@@ -53,8 +60,8 @@ export interface MembershipDeps {
   readonly connected: () => ReadonlyMap<number, string>;
   /** Transfers leadership. Returns false if there is no candidate. */
   readonly handOverLeadership: () => boolean;
-  /** Calls `remove` once nothing depends on the node, which may be immediately. */
-  readonly whenDrained: (nodeId: NodeId, remove: () => Promise<void>) => Promise<void>;
+  /** Calls `remove` once nothing depends on the node or its additional workers, which may be immediately. */
+  readonly whenDrained: (nodeId: NodeId, remove: () => Promise<void>, workers: readonly NodeId[]) => Promise<void>;
 }
 
 export class Membership {
@@ -214,6 +221,7 @@ export class Membership {
         `a node named ${nodeId} is up; stop it first, or start this one with another --id`,
       );
     }
+    this.checkWorkerCount(speaker);
     const before = namesakes.at(-1);
     // A founder that has never told where clients find it was never there: it has nothing that could be lost.
     const hasBeenHere = before !== undefined && before.clientAddress !== '';
@@ -224,7 +232,8 @@ export class Membership {
     if (namesakes.length === 0 && members.list.length >= LIMITS.maxNodes) throw tooManyNodes();
     const raftId = members.nextRaftId as RaftId;
     const addresses = { controlAddress, clientAddress, httpAddress, dataAddress };
-    const member: Member = { raftId, nodeId, ...addresses, admittedIncarnation: incarnation };
+    const machine = isAdditionalWorker(nodeId, speaker) && { workerOf: speaker.machine };
+    const member: Member = { raftId, nodeId, ...addresses, ...machine, admittedIncarnation: incarnation };
     this.proposeChangeOrThrow(planAdmission(members.snapshot(), this.deps.confState().learners, member));
     await this.waiters.until(() => members.byRaftId(raftId)?.nodeId === nodeId);
     return { type: 'admitted', raftId, clusterId, founders: members.founders };
@@ -240,6 +249,19 @@ export class Membership {
     }
   }
 
+  /** A machine that returned with fewer workers would leave members that never come back (I49 e). */
+  private checkWorkerCount({ nodeId, machine, workers }: NodeIdentity): void {
+    const id = machine || nodeId;
+    const before = workerCountOf(this.deps.members.list, id);
+    if (Math.max(workers, 1) >= before) return;
+    throw new DcacheError(
+      'CONFIG_INVALID',
+      `${id} is a member with ${before} workers: start it with --workers ${before} and an empty data directory, or ` +
+        `run \`dcache cluster remove ${id}\` and \`dcache cluster add ${id}\` to change the number`,
+    );
+  }
+
+  /** Removes a node with its additional workers. None of them is removed until all are drained (I49 e). */
   async remove(nodeId: string): Promise<void> {
     const { members } = this.deps;
     const member = members.byNodeId(nodeId);
@@ -252,10 +274,28 @@ export class Membership {
     }
     if (members.byRaftId(this.deps.raft.status().id)?.nodeId === nodeId) this.handOverBeforeRemoval(nodeId);
     this.removalOf(nodeId);
-    return this.deps.whenDrained(member.nodeId, async () => {
-      this.proposeChangeOrThrow(this.removalOf(nodeId));
-      await this.waiters.until(() => members.byNodeId(nodeId) === undefined);
-    });
+    const workers = (): NodeId[] => workersOf(members.list, nodeId).map((worker) => worker.nodeId);
+    // The first worker goes last, so that an interrupted removal can be repeated.
+    return this.deps.whenDrained(member.nodeId, () => this.removeInOrder([...workers(), nodeId]), workers());
+  }
+
+  /** Each node gets its own change, because a joint configuration could need the vote of a node that it removes. */
+  private async removeInOrder(nodeIds: readonly string[]): Promise<void> {
+    for (const nodeId of nodeIds) {
+      if (nodeId === nodeIds[0]) this.proposeChangeOrThrow(this.removalOf(nodeId));
+      else await this.proposeNextRemoval(nodeId);
+      await this.waiters.until(() => this.deps.members.byNodeId(nodeId) === undefined);
+    }
+  }
+
+  /** Raft refuses a change until the previous one counts as applied, which is later than the member list shows it. */
+  private async proposeNextRemoval(nodeId: string): Promise<void> {
+    const { raft, members, scheduler, tickMs } = this.deps;
+    for (let ticks = 0; ticks < TICKS_PER_REMOVAL && raft.status().softState.role === 'leader'; ticks++) {
+      if (members.byNodeId(nodeId) === undefined || this.proposeChange(this.removalOf(nodeId))) return;
+      await new Promise<void>((resolve) => void scheduler.after(tickMs, resolve));
+    }
+    throw notProposed();
   }
 
   private removalOf(nodeId: string): MembershipChange {

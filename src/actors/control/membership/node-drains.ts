@@ -41,6 +41,8 @@ export interface NodeDrainsDeps {
 
 interface Waiting {
   readonly nodeId: NodeId;
+  /** The node whose removal was requested: this one, or the first worker of its machine. */
+  readonly requested: NodeId;
   /** Set while the node's shard positions are first being moved to other nodes. */
   emptying: Emptying | undefined;
   untilMs: number;
@@ -65,11 +67,12 @@ export class NodeDrains {
    * Rejects with NOT_ENOUGH_NODES if a group would be left with fewer than k members, with DEADLINE_EXCEEDED if the
    * node is still in a group after ten seconds, and with NO_LEADER if this node loses leadership. The node then remains
    * a member.
+   * @param workers The node's additional workers. They drain with it, so that none takes the shards of another.
    */
-  drain(nodeId: NodeId, remove: () => Promise<void>): Promise<void> {
+  drain(nodeId: NodeId, remove: () => Promise<void>, workers: readonly NodeId[] = []): Promise<void> {
     const before = this.inProgress.get(nodeId);
     if (before !== undefined) return before;
-    const removal = this.remove(nodeId, remove).finally(() => this.inProgress.delete(nodeId));
+    const removal = this.remove(nodeId, [nodeId, ...workers], remove).finally(() => this.inProgress.delete(nodeId));
     this.inProgress.set(nodeId, removal);
     return removal;
   }
@@ -87,23 +90,28 @@ export class NodeDrains {
     this.waiting = [];
   }
 
-  private async remove(nodeId: NodeId, remove: () => Promise<void>): Promise<void> {
+  private async remove(nodeId: NodeId, leaving: readonly NodeId[], remove: () => Promise<void>): Promise<void> {
     const { monitor } = this.deps;
-    this.requireCapacity(nodeId);
-    monitor.beginEmptying(nodeId);
+    for (const id of leaving) monitor.beginEmptying(id);
     try {
-      await this.untilOut(nodeId);
+      this.requireCapacity(nodeId, leaving);
+      await Promise.all(leaving.map((id) => this.untilOut(id, nodeId)));
       await remove();
     } finally {
-      monitor.endRemoval(nodeId);
+      // If one worker is refused, the others stay too.
+      this.waiting = this.waiting.filter(({ requested }) => requested !== nodeId);
+      for (const id of leaving) monitor.endRemoval(id);
     }
   }
 
-  private requireCapacity(nodeId: NodeId): void {
+  /** The leaving nodes must be marked as emptying, so that their own capacity does not count. */
+  private requireCapacity(nodeId: NodeId, leaving: readonly NodeId[]): void {
     const { monitor, scheduler, map } = this.deps;
-    const emptying = planEmptying(map(), monitor.observations(scheduler.nowMs()), nodeId);
-    if (emptying === undefined || emptying.room >= emptying.places) return;
-    const { places, room } = emptying;
+    const observed = monitor.observations(scheduler.nowMs());
+    const plans = leaving.flatMap((id) => planEmptying(map(), observed, id) ?? []);
+    const places = plans.reduce((sum, plan) => sum + plan.places, 0);
+    const room = plans[0]?.room ?? 0;
+    if (room >= places) return;
     const why =
       `${nodeId} holds ${places} shard positions, and under their --max-memory the other nodes have capacity ` +
       `for ${room} more`;
@@ -113,10 +121,10 @@ export class NodeDrains {
     throw new DcacheError('STORE_FULL', `${why}: ${ways}`);
   }
 
-  private untilOut(nodeId: NodeId): Promise<void> {
+  private untilOut(nodeId: NodeId, requested: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
       const emptying = { places: 0, sinceMs: this.deps.scheduler.nowMs() };
-      this.waiting = [...this.waiting, { nodeId, emptying, untilMs: Infinity, resolve, reject }];
+      this.waiting = [...this.waiting, { nodeId, requested, emptying, untilMs: Infinity, resolve, reject }];
       this.look();
       this.deps.onAsked();
     });
@@ -149,7 +157,7 @@ export class NodeDrains {
   /** @returns whether the drain has finished. */
   private settle(waiting: Waiting): boolean {
     if (this.isEmptying(waiting)) return false;
-    const { nodeId, untilMs, resolve, reject } = waiting;
+    const { nodeId, requested, untilMs, resolve, reject } = waiting;
     const { monitor, scheduler, map } = this.deps;
     const nowMs = scheduler.nowMs();
     const observed = monitor.observations(nowMs);
@@ -158,7 +166,7 @@ export class NodeDrains {
       .find((other) => other.nodeId === nodeId);
     if (member === undefined || !monitor.mayBeUp(nodeId, nowMs)) resolve();
     else if (isLeaveRefused(map(), observed, member)) {
-      const told = `removing ${nodeId} would leave too few nodes to serve; start or add another node first`;
+      const told = `removing ${requested} would leave too few nodes to serve; start or add another node first`;
       reject(new DcacheError('NOT_ENOUGH_NODES', told));
     } else if (nowMs >= untilMs) {
       const told =

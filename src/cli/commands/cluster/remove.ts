@@ -33,15 +33,12 @@ export default class ClusterRemove extends BaseCommand {
     const { node } = args;
     // It learns of the others: the only node that was named may be the one that is out in the end.
     const source = reportSource(flags);
-    let before = await source.fetch();
+    const before = await source.fetch();
     refuseRunningWorker(before, node);
-    // The first worker goes last, so that an interrupted command can be repeated.
-    for (const { nodeId } of additionalWorkers(before, node)) {
-      this.advise(`removing worker ${nodeId}, which holds ${placesLeft(before, nodeId)} shard positions ...`);
-      await this.untilRemoved(flags, nodeId, source, before);
-      before = await newestOf(source, before);
-    }
-    const { led, held } = partOf(before, node);
+    const leaving = withWorkers(before, node);
+    const led = sumOf(leaving, (id) => partOf(before, id).led);
+    const held = sumOf(leaving, (id) => partOf(before, id).held);
+    if (leaving.length > 1) this.advise(`${node} has ${leaving.length} workers: ${leaving.join(', ')}`);
     if (held > 0)
       this.advise(
         `${node} is leaving ${held} groups and handing over the ${led} partitions for which it is primary ...`,
@@ -49,9 +46,9 @@ export default class ClusterRemove extends BaseCommand {
     await this.untilRemoved(flags, node, source, before);
     this.advise(`${node} is no longer a member`);
     const after = await newestOf(source, before);
-    const heirs = successorsOf(after, node);
-    const placesTakenBy = [...new Set([...takersOf(before, after, node), ...heirs.nodes])].sort();
-    if (before.map !== undefined) this.advise(whatIsNext(before, after, node));
+    const takers = leaving.flatMap((id) => takersOf(before, after, id));
+    const placesTakenBy = [...new Set([...takers, ...successorsOf(after, ...leaving).nodes])].sort();
+    if (before.map !== undefined) this.advise(whatIsNext(before, after, leaving));
     const spare = placesTakenBy.length === 1 ? (placesTakenBy[0] ?? null) : null;
     return { node, removed: true, partitionsHandedOver: led, spare, placesTakenBy };
   }
@@ -63,6 +60,7 @@ export default class ClusterRemove extends BaseCommand {
     source: ReportSource,
     before: ClusterReport,
   ): Promise<void> {
+    const leaving = withWorkers(before, node);
     for (let seen = before; ;) {
       try {
         return await askCluster(flags, (address, timeoutMs, dialer) => removeNode(address, node, timeoutMs, dialer));
@@ -71,12 +69,20 @@ export default class ClusterRemove extends BaseCommand {
         const now = await newestOf(source, seen);
         // Done, and the answer came too late.
         if (isMember(before, node) && !isMember(now, node)) return;
-        if (error.code !== 'DEADLINE_EXCEEDED' || progressOf(now, node) === progressOf(seen, node)) throw error;
+        if (error.code !== 'DEADLINE_EXCEEDED' || progressOf(now, leaving) === progressOf(seen, leaving)) throw error;
         seen = now;
-        this.advise(`${node} still holds ${placesLeft(now, node)} shard positions ...`);
+        this.advise(`${node} still holds ${placesLeft(now, ...leaving)} shard positions ...`);
       }
     }
   }
+}
+
+function withWorkers(report: ClusterReport, node: string): readonly string[] {
+  return [node, ...additionalWorkers(report, node).map(({ nodeId }) => nodeId)];
+}
+
+function sumOf(nodeIds: readonly string[], countOf: (nodeId: string) => number): number {
+  return nodeIds.reduce((sum, nodeId) => sum + countOf(nodeId), 0);
 }
 
 /** Its supervisor would keep it running, and the machine would never be ready again. */
@@ -103,16 +109,16 @@ function isMember({ nodes }: ClusterReport, node: string): boolean {
 }
 
 /** Returns a string that keeps changing while the removal makes progress. */
-function progressOf(report: ClusterReport, node: string): string {
+function progressOf(report: ClusterReport, leaving: readonly string[]): string {
   const sent = report.nodes
     .flatMap(({ ecc }) => ecc?.transfers ?? [])
     .reduce((sum, { doneBytes }) => sum + doneBytes, 0);
-  return `${placesLeft(report, node)} ${sent}`;
+  return `${placesLeft(report, ...leaving)} ${sent}`;
 }
 
-function whatIsNext(before: ClusterReport, after: ClusterReport, node: string): string {
-  if (placesLeft(before, node) === 0) return 'it held no shard positions: no data has to move';
-  if (placesLeft(after, node) === 0) {
+function whatIsNext(before: ClusterReport, after: ClusterReport, leaving: readonly string[]): string {
+  if (placesLeft(before, ...leaving) === 0) return 'it held no shard positions: no data has to move';
+  if (placesLeft(after, ...leaving) === 0) {
     const caveat = faultToleranceOf(after).zonesMayFail === 0 ? ', but no whole zone may fail' : '';
     return `its shards have moved to other nodes: redundancy is intact${caveat}`;
   }
@@ -122,7 +128,7 @@ function whatIsNext(before: ClusterReport, after: ClusterReport, node: string): 
       'shows what to do next'
     );
   }
-  const { nodes, withoutRoom } = successorsOf(after, node);
+  const { nodes, withoutRoom } = successorsOf(after, ...leaving);
   if (withoutRoom > 0) {
     return (
       `${withoutRoom} of its shard positions are unassigned, because no node has enough free memory: raise ` +

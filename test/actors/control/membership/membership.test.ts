@@ -248,3 +248,37 @@ test('nothing is proposed behind a founding that is not committed', async () => 
   await unfounded.scheduler.settle();
   expect(unfounded.log.lastIndex()).toBe(entries);
 });
+
+describe('a machine with workers', () => {
+  const admit = (nodeId: string, machine: string, workers: number, incarnation = 1): Promise<unknown> =>
+    settled(node.membership.admit(speaker(nodeId, { machine, workers, incarnation }), false));
+
+  beforeEach(async () => {
+    await settled(node.membership.expect('n4'));
+    for (const nodeId of ['n4', 'n4-w2', 'n4-w3']) await admit(nodeId, 'n4', 3);
+  });
+
+  test('is removed with workers that are down, even if each change is applied late', async () => {
+    node.appliesAtOnce = false;
+    const removal = node.membership.remove('n4');
+    for (let step = 0; step < 3; step++) {
+      await node.scheduler.advance(100);
+      node.raft.onApplied(node.committed.at(-1)?.index ?? 0);
+    }
+    await removal;
+    expect(names()).toEqual(['n1=1']);
+  });
+
+  test('keeps its workers if it is the only voter', async () => {
+    await admit('n1-w2', 'n1', 2);
+    await expect(node.membership.remove('n1')).rejects.toThrow('only voter');
+    expect(names()).toContain('n1-w2=5');
+  });
+
+  test('cannot return on an empty disk with fewer workers', async () => {
+    const refusal = { code: 'CONFIG_INVALID', message: expect.stringContaining('--workers 3') as string };
+    expect(await admit('n4', '', 0, 2)).toMatchObject(refusal);
+    expect(await admit('n4-w2', 'n4', 2, 2)).toMatchObject(refusal);
+    expect(await admit('n4', 'n4', 3, 2)).toMatchObject({ type: 'admitted' });
+  });
+});

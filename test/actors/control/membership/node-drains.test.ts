@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { NodeDrains } from '../../../../src/actors/control/membership/node-drains.js';
 import { NodeObserver, type NodeObserverDeps } from '../../../../src/cluster/map/node-observer.js';
 import type { ClusterMap } from '../../../../src/cluster/map/cluster-map.js';
+import { mayTakeShards } from '../../../../src/cluster/placement/shard-counts.js';
 import { applyAll, life, lives, newMap, nodes } from '../../../cluster/some-maps.js';
 import { heartbeatOf, TIMINGS } from '../../../cluster/some-observations.js';
 import { VirtualScheduler } from '../../../support/virtual-scheduler.js';
@@ -180,5 +181,30 @@ describe('where others have room', () => {
     hearAll(6);
     office.look();
     expect(isKeptOut()).toBe(true);
+  });
+});
+
+describe('a machine with workers', () => {
+  const [third, fourth, sixth] = [life(3).nodeId, life(4).nodeId, life(6).nodeId];
+
+  beforeEach(() => open({ ...deps, clusterVersion: () => 9, members: () => nodes(7) }));
+
+  test('moves no shard to its own workers', () => {
+    hearAll(7);
+    office.drain(nodeId, remove, [sixth]).catch(() => undefined);
+    expect(mayTakeShards(monitor.observations(scheduler.nowMs()), sixth)).toBe(false);
+  });
+
+  test('needs capacity on other machines for all its shards', async () => {
+    hearAll(7, 5);
+    await expect(office.drain(nodeId, remove, [third, sixth])).rejects.toThrow(/holds 10 shard .* for 5 more/);
+  });
+
+  test('stays whole if the others cannot serve without it', async () => {
+    hearAll();
+    await expect(office.drain(nodeId, remove, [third, fourth])).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES' });
+    office.look();
+    const { emptying, removing } = monitor.observations(scheduler.nowMs());
+    expect([...removals, ...emptying, ...removing]).toEqual([]);
   });
 });

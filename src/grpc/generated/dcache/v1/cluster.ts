@@ -127,7 +127,11 @@ export interface NodeStatusResponse {
     | SentinelPort
     | undefined;
   /** Absent if the node is down, or if it or the queried node runs an earlier release. */
-  settings?: NodeSettings | undefined;
+  settings?:
+    | NodeSettings
+    | undefined;
+  /** The machine of an additional worker, even if that is down. Absent for every other node. */
+  workerOf?: string | undefined;
 }
 
 export interface NodeStatusResponse_BytesForEntry {
@@ -970,6 +974,7 @@ function createBaseNodeStatusResponse(): NodeStatusResponse {
     residentBytes: undefined,
     sentinel: undefined,
     settings: undefined,
+    workerOf: undefined,
   };
 }
 
@@ -1091,6 +1096,9 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
     }
     if (message.settings !== undefined) {
       NodeSettings.encode(message.settings, writer.uint32(482).fork()).join();
+    }
+    if (message.workerOf !== undefined) {
+      writer.uint32(490).string(message.workerOf);
     }
     return writer;
   },
@@ -1421,6 +1429,14 @@ export const NodeStatusResponse: MessageFns<NodeStatusResponse> = {
             }
 
             message.settings = NodeSettings.decode(reader, reader.uint32());
+            continue;
+          }
+          case 61: {
+            if (tag !== 490) {
+              break;
+            }
+
+            message.workerOf = reader.string();
             continue;
           }
         }
