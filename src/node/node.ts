@@ -40,6 +40,7 @@ import { groupsThatLost } from '../cluster/loss/losses.js';
 import type { NodeIdentity } from '../cluster/membership/node-identity.js';
 import type { Users } from '../cluster/users/users.js';
 import type { ClusterView } from '../cluster/view.js';
+import { stopsAllMembers } from '../cluster/membership/machines.js';
 import { Access } from '../service/access.js';
 import type { Connected } from '../reports/activity/connected-clients.js';
 import type { NodeReport } from '../reports/cluster-report.js';
@@ -364,9 +365,12 @@ export class Node {
    * Stops the node gracefully. It keeps serving while it hands its primary and leader roles over to others. It then
    * stops accepting requests, completes those already accepted, writes its values and releases everything. Idempotent.
    * @param withAll Whether the other nodes are stopping too, in which case there is no handover and all stay in sync.
+   * @param isRestart Whether the node stops because of a restart request.
    */
-  stop(withAll = false): Promise<void> {
-    this.stopping ??= this.drainAndRelease(withAll);
+  stop(withAll = false, isRestart = false): Promise<void> {
+    this.stopping ??= this.drainAndRelease(
+      withAll || stopsAllMembers(this.view?.members ?? [], this.config.nodeId, isRestart),
+    );
     return this.stopping;
   }
 
@@ -533,7 +537,7 @@ export class Node {
     const startedAtMs = performance.now();
     const elapsedMs = (): number => Math.round(performance.now() - startedAtMs);
     try {
-      if (!withAll && !this.isOnOnlyMachine) await this.handOver();
+      if (!withAll) await this.handOver();
       const { requestsInFlight: requests } = this.store;
       this.logger.info({ elapsedMs: elapsedMs(), requests }, 'stopping: completing the requests in flight');
       await Promise.all([this.redisPorts.close(DRAIN_MS), withTimeout(this.store.drain(), DRAIN_MS)]);
@@ -541,12 +545,6 @@ export class Node {
       await this.release(true);
     }
     this.logger.info({ elapsedMs: elapsedMs() }, 'stopped');
-  }
-
-  /** Whether all members are workers of this node's machine. They stop together, so none could take anything over. */
-  private get isOnOnlyMachine(): boolean {
-    const { view, config } = this;
-    return view?.voters.length === 1 && view.members.length === config.machine?.workers;
   }
 
   private async handOver(): Promise<void> {

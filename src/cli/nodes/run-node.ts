@@ -65,7 +65,7 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       const patience =
         node.config.ecc === undefined ? '' : ' after handing over its data; a second signal stops it immediately';
       say(`${nodeId} is stopping${withAll ? ' with the whole cluster' : patience}`);
-      await node.stop(withAll);
+      await node.stop(withAll, why === 'to-restart');
       say(`${nodeId} has stopped`);
       return why ?? 'stopped';
     } catch (error) {
