@@ -162,7 +162,7 @@ export class NodeAdmin implements ClusterAdmin {
   /** Commits settings that have been validated. */
   async proposeSettings(entries: readonly RegistryEntry[]): Promise<void> {
     this.requireFeature('liveSettings', 'live settings');
-    checkLimitSuffices(entries, this.deps.plane.map, this.deps.config.machine);
+    checkLimitSuffices(entries, this.deps.plane.map, this.deps.plane.currentView?.members);
     await this.registry.update(() => entries);
   }
 

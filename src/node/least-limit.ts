@@ -1,32 +1,32 @@
 /** Refuses a live memory limit that is too low for the shard positions, which were planned for an earlier one. */
 import { DcacheError } from '../base/errors.js';
 import { type ClusterMap, EMPTY_MAP } from '../cluster/map/cluster-map.js';
-import { workerId } from '../cluster/membership/machines.js';
+import { workerCountOf } from '../cluster/membership/machines.js';
+import type { Member } from '../cluster/membership/members.js';
 import type { RegistryEntry } from '../cluster/membership/registry.js';
 import { shardCountsOf } from '../cluster/placement/shard-counts.js';
 import { sufficientLimitBytes } from '../replication/memory-reserve.js';
 import { STANDARD_LAYOUT } from '../store/segments/layout.js';
-import type { MachineConfig } from './workers/worker-options.js';
+import { minMemoryBytes } from './ecc-config.js';
 
-/**
- * Throws INVALID_ARGUMENT. Raft mode has no map.
- * @param machine A worker checks only its own machine, because the others may divide the limit differently.
- */
+/** Throws INVALID_ARGUMENT. Each machine divides the limit by its own number of workers. Raft mode has no map. */
 export function checkLimitSuffices(
   settings: readonly RegistryEntry[],
   map: ClusterMap = EMPTY_MAP,
-  machine?: MachineConfig,
+  members: readonly Member[] = [],
 ): void {
-  const workers = machine?.workers ?? 1;
-  const bytes = Math.floor(Number(new Map(settings).get('config:maxmemory')) / workers) || Infinity;
+  const bytes = Number(new Map(settings).get('config:maxmemory')) || Infinity;
   const { k, m, groups } = map;
-  const own = machine && Array.from({ length: workers }, (_, i) => workerId(machine.id, i + 1));
-  const checked = [...new Set(groups.flatMap(({ holders }) => holders))].filter((id) => own?.includes(id) ?? true);
-  const needs = checked.map((nodeId) =>
-    sufficientLimitBytes(bytes, { k, m, layout: STANDARD_LAYOUT, places: shardCountsOf(map, nodeId) }),
-  );
-  const leastBytes = Math.max(bytes, ...needs);
-  if (leastBytes === bytes) return;
-  const least = `${Math.ceil(leastBytes / 1024 ** 2) * workers}mb per ${machine === undefined ? 'node' : 'machine'}`;
+  const unmetMib = [...new Set(groups.flatMap(({ holders }) => holders))].flatMap((nodeId) => {
+    const workers = workerCountOf(members, members.find((member) => member.nodeId === nodeId)?.workerOf ?? nodeId);
+    const share = Math.floor(bytes / workers);
+    // A worker raises a lower share to the minimum, so its machine would exceed the limit.
+    const applied = Math.max(share, minMemoryBytes({ k, m }));
+    const needed = sufficientLimitBytes(applied, { k, m, layout: STANDARD_LAYOUT, places: shardCountsOf(map, nodeId) });
+    return needed > share ? Math.ceil(needed / 1024 ** 2) * workers : [];
+  });
+  if (unmetMib.length === 0) return;
+  const unit = members.some(({ workerOf }) => workerOf !== undefined) ? 'machine' : 'node';
+  const least = `${Math.max(...unmetMib)}mb per ${unit}`;
   throw new DcacheError('INVALID_ARGUMENT', `maxmemory: this cluster's ${groups.length} groups need at least ${least}`);
 }
