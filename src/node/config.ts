@@ -34,7 +34,7 @@ import { SETTING_NAMES, settingOf, SETTINGS } from './settings.js';
 import { type Cgroup, derivedLimitBytes, DerivedMemoryRules } from './memory-limit.js';
 import { type ConnectionBudget, planConnections } from '../security/connection-limits.js';
 import { type MachineLimits, NO_LIMITS } from '../system/machine-limits.js';
-import { type MachineConfig, planWorker, resolveWorkers } from './workers/worker-options.js';
+import { defaultPortStep, type MachineConfig, planWorker, resolveWorkers } from './workers/worker-options.js';
 
 export interface NodeConfig extends RedisPortsConfig {
   readonly mode: Mode;
@@ -104,8 +104,7 @@ function resolveWithWorkers(options: NodeOptions, placeNumber: number, limits: M
   if (workers === 1) return config;
   const { nodeId: id, dataFolder, founders } = config;
   const machine = { id, workers, dataFolder };
-  // In the default layout, the ports that follow a node's own belong to the other founders.
-  const portStep = peers.length === 0 ? founders.length : 1;
+  const portStep = peers.length === 0 ? defaultPortStep(workers, Math.max(placeNumber, founders.length)) : 1;
   const worker = planWorker(options, machine, defaultNode(placeNumber, basePortOf(options)), portStep);
   return { ...resolve(worker.options, placeNumber + worker.portOffset, limits), founders, machine };
 }

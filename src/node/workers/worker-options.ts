@@ -32,6 +32,9 @@ const LISTENS = [
 ] as const;
 const ADVERTISED = ['redisAdvertise', 'sentinelAdvertise', 'sentinelMasterAdvertise'] as const;
 const MAX_PORT = 65_535;
+/** The default layout has this many ports of each kind. */
+const PORTS_PER_KIND = 100;
+const USUAL_PORT_STEP = 10;
 
 export interface WorkerPlan {
   readonly options: NodeOptions;
@@ -45,6 +48,19 @@ export function resolveWorkers({ workers = 1 }: NodeOptions, founders: number): 
   if (workers <= most) return whole('workers', workers, 1, most);
   const reason = `each worker is a node, and a cluster has at most ${LIMITS.maxNodes}`;
   throw invalid('workers', String(workers), `at most ${most} for ${founders} initial members: ${reason}`);
+}
+
+/**
+ * Returns the distance between the ports of consecutive workers in the default layout. The ports between them belong to
+ * other machines, including those added later. Throws CONFIG_INVALID if machine number `lastMachine` does not fit.
+ */
+export function defaultPortStep(workers: number, lastMachine: number): number {
+  const step = Math.min(USUAL_PORT_STEP, Math.floor(PORTS_PER_KIND / workers));
+  if (lastMachine <= step) return step;
+  throw new DcacheError(
+    'CONFIG_INVALID',
+    `with ${workers} workers, the default layout has ports for n1 to n${step}: for more, give --peers and the addresses`,
+  );
 }
 
 /**

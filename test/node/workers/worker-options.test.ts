@@ -25,8 +25,11 @@ test('a worker has its own id, ports and directory, and the code and zone of its
   });
 });
 
-test('in the default layout, workers leave out the ports of the other founders', () => {
-  expect(resolveConfig({ nodes: 3, workers: 2, worker: 2 }, 2).clientListen).toBe('127.0.0.1:7105');
+test('in the default layout, workers leave out the ports of other machines, including later ones', () => {
+  expect(resolveConfig({ nodes: 3, workers: 2, worker: 2 }, 2).clientListen).toBe('127.0.0.1:7112');
+  expect(resolveConfig({ nodes: 4, workers: 3, worker: 2 }, 4).clientListen).toBe('127.0.0.1:7114');
+  expect(resolveConfig({ nodes: 3, workers: 21, worker: 21 }, 3).clientListen).toBe('127.0.0.1:7183');
+  expect(() => resolveConfig({ nodes: 3, workers: 2 }, 11)).toThrow('n1 to n10');
 });
 
 test('one worker is an ordinary node', () => {
