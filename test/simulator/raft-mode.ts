@@ -226,12 +226,16 @@ export class RaftMode implements SimMode {
 
 /**
  * Why the node does not follow `leader` as a voter; undefined when it does, or is the leader.
- * @param seats The number of voters at which the other nodes stay learners. By default, all nodes vote.
+ * @param spareRole The role that the node must have instead, if it is not to vote.
  */
-export function followingProblem({ life }: SimNode, leader: SimNode, seats = Infinity): string | undefined {
+export function followingProblem(
+  { life }: SimNode,
+  leader: SimNode,
+  spareRole?: 'learner' | 'worker',
+): string | undefined {
   const view = life?.view;
   if (view === undefined) return 'does not run';
-  const isSpare = view.voters.length === seats && (view.role === 'learner' || view.role === 'worker');
-  if (view.role !== 'leader' && view.role !== 'follower' && !isSpare) return `is ${view.role}`;
+  const roles = spareRole === undefined ? ['leader', 'follower'] : [spareRole];
+  if (!roles.includes(view.role)) return `is ${view.role}`;
   return view.leader === leader.life?.view?.raftId ? undefined : `follows ${view.leader}`;
 }

@@ -41,6 +41,11 @@ export class Silences {
     return leading === undefined ? Infinity : this.silentMs(leading, from);
   }
 
+  /** The time since the leader last heard from that node, or Infinity if it never has, as with the leader itself. */
+  currentMs(term: number, from: string): number {
+    return this.nowMs() - (this.leaders.get(term)?.silences.get(from)?.lastMs ?? -Infinity);
+  }
+
   private silentMs({ sinceMs, silences }: Leading, from: string): number {
     const { lastMs, longestMs } = silences.get(from) ?? { lastMs: sinceMs, longestMs: 0 };
     return Math.max(longestMs, this.nowMs() - lastMs);

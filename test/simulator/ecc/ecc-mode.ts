@@ -43,7 +43,7 @@ import { StateChecker } from './invariants/state-checker.js';
 import { LossOracle } from './loss-oracle.js';
 import { PowerCuts } from './power-cuts.js';
 import { SegmentFlips } from './segment-flips.js';
-import { founderCount, locationOf } from './sim-locations.js';
+import { locationOf, spareRoleOf } from './sim-locations.js';
 import { unevenZones } from './sim-zones.js';
 import { ValueFolders } from './value-folders.js';
 import { leftoversIn } from '../../support/leftovers.js';
@@ -355,7 +355,7 @@ export class EccMode implements SimMode, EccCluster {
     }
     for (const node of world.nodes) {
       if (node.beingReplaced) return `${node.host} is being replaced`;
-      const problem = followingProblem(node, leader, this.ecc.joiners && founderCount(world.parameters));
+      const problem = followingProblem(node, leader, spareRoleOf(node.life?.view, world.parameters));
       if (problem !== undefined) return `${node.host} ${problem}`;
       const notServing = this.planes.get(node.host)?.notServing;
       if (notServing !== undefined) return `${node.host} does not serve: ${notServing}`;

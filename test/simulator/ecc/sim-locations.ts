@@ -1,5 +1,7 @@
 /** Assigns the nodes of a simulated cluster to machines and zones, as they state them in their handshakes. */
-import { type Location, NO_LOCATION } from '../../../src/cluster/membership/machines.js';
+import { isAdditionalWorker, type Location, NO_LOCATION } from '../../../src/cluster/membership/machines.js';
+import { MAX_VOTERS } from '../../../src/cluster/membership/membership-plan.js';
+import type { ClusterView } from '../../../src/cluster/view.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { zoneOfHost } from './sim-zones.js';
 
@@ -15,4 +17,19 @@ export function locationOf(host: string, parameters: Parameters): Location {
   if (ecc.joiners?.as !== 'workers') return { ...NO_LOCATION, zone };
   const machines = founderCount(parameters);
   return { machine: `n${((Number(host.slice(1)) - 1) % machines) + 1}`, workers: nodes / machines, zone };
+}
+
+/** Returns the role in which I49 leaves a node without a vote in a stable cluster, or undefined if it must vote. */
+export function spareRoleOf(view: ClusterView | undefined, parameters: Parameters): 'learner' | 'worker' | undefined {
+  if (view === undefined || parameters.ecc?.joiners === undefined) return undefined;
+  const { nodeId, raftId, members, voters } = view;
+  const own = locationOf(nodeId, parameters);
+  const founders = founderCount(parameters);
+  if (isAdditionalWorker(nodeId, own)) return voters.length === founders ? 'worker' : undefined;
+  if (voters.includes(raftId) || voters.length !== Math.max(MAX_VOTERS, founders)) return undefined;
+  const zones = members
+    .filter((member) => voters.includes(member.raftId))
+    .map((voter) => locationOf(voter.nodeId, parameters).zone);
+  const votesIn = (zone: string): number => zones.filter((other) => other === zone).length;
+  return zones.every((zone) => votesIn(zone) < votesIn(own.zone) + 2) ? 'learner' : undefined;
 }

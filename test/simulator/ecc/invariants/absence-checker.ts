@@ -4,6 +4,7 @@
  * the leader of the command's term. The only other way to lose a vote is an exchange between zones (I49 d).
  */
 import type { Heartbeat } from '../../../../src/cluster/leases/heartbeat.js';
+import { MAX_VOTERS } from '../../../../src/cluster/membership/membership-plan.js';
 import { type ConfChangeV2, decodeConfChange } from '../../../../src/raft/conf-change.js';
 import type { PeerMessage } from '../../../../src/raft/messages.js';
 import type { Entry } from '../../../../src/raft/types.js';
@@ -12,6 +13,9 @@ import type { MapChange } from './map-checker.js';
 
 /** More than a leader's clock may be ahead. */
 const MOST_DRIFT = 1.1;
+
+/** Covers the election timeout for which a follower counts as active, and the commit of an exchange. */
+const ACTIVE_WITHIN_MS = 1_000;
 
 export interface AbsenceCheckerDeps {
   /** 0: nobody loses anything for being away. */
@@ -80,7 +84,7 @@ export class AbsenceChecker {
       if (type === 'normal') continue;
       const changes = decodeConfChange(data)?.changes ?? [];
       const voters = this.deps.votersBefore(index);
-      if (this.evensOutZones(changes, voters)) continue;
+      if (this.evensOutZones(changes, voters, term)) continue;
       for (const change of changes) {
         if (change.type !== 'add-learner' || !voters.includes(change.id)) continue;
         this.demoted++;
@@ -90,8 +94,17 @@ export class AbsenceChecker {
     }
   }
 
-  private evensOutZones([taker, giver, ...more]: ConfChangeV2['changes'], voters: readonly number[]): boolean {
+  private evensOutZones(
+    [taker, giver, ...more]: ConfChangeV2['changes'],
+    voters: readonly number[],
+    term: number,
+  ): boolean {
     if (taker?.type !== 'add-voter' || giver?.type !== 'add-learner' || more.length > 0) return false;
+    // While a seat is free, the learner is promoted without an exchange.
+    if (voters.length < MAX_VOTERS || voters.includes(taker.id)) return false;
+    if ([...voters, taker.id].some((id) => (this.deps.zoneOf(id) ?? '') === '')) return false;
+    // Only an active follower is exchanged. An early demotion of a silent voter has the same form.
+    if (this.answers.currentMs(term, String(giver.id)) > ACTIVE_WITHIN_MS) return false;
     const votesAt = (raftId: number): number =>
       voters.filter((id) => this.deps.zoneOf(id) === this.deps.zoneOf(raftId)).length;
     return votesAt(giver.id) - votesAt(taker.id) >= 2;

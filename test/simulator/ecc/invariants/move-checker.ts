@@ -22,10 +22,11 @@ export function checkMove({ command, before }: MapChange, { zones, machineOf, is
   const holders = before.groups[command.group]?.holders ?? [];
   const from = holders[position];
   if (from === undefined || isTakenOut(from)) return;
-  const machinesNow = new Set(holders.map(machineOf)).size;
-  const machinesThen = new Set(holders.with(position, member.nodeId).map(machineOf)).size;
-  if (machinesThen > machinesNow) return;
-  if (machinesThen < machinesNow) fail('I19', `a move to ${member.nodeId} puts two holders on one machine`);
+  const machinesNow = countBy(holders, machineOf);
+  const machinesThen = countBy(holders.with(position, member.nodeId), machineOf);
+  if (machinesThen.length > machinesNow.length) return;
+  if (unevenness(machinesThen) > unevenness(machinesNow))
+    fail('I19', `a move to ${member.nodeId} spreads the holders less evenly over the machines`);
   const zonesNow = unevenness(countZones(holders, zones));
   const zonesThen = unevenness(countZones(holders.with(position, member.nodeId), zones));
   if (zonesThen < zonesNow) return;
@@ -39,10 +40,14 @@ export function checkMove({ command, before }: MapChange, { zones, machineOf, is
 }
 
 function countZones(holders: readonly NodeId[], zones: number): readonly number[] {
+  return countBy(holders, (holder) => zoneOfHost(holder, zones));
+}
+
+function countBy(holders: readonly NodeId[], domainOf: (host: string) => string): readonly number[] {
   const counts = new Map<string, number>();
   for (const holder of holders) {
-    const zone = zoneOfHost(holder, zones);
-    counts.set(zone, (counts.get(zone) ?? 0) + 1);
+    const domain = domainOf(holder);
+    counts.set(domain, (counts.get(domain) ?? 0) + 1);
   }
   return [...counts.values()];
 }
