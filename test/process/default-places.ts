@@ -2,9 +2,7 @@
  * The default layout has fixed ports, so integration tests that use it run sequentially, and report if another process
  * holds the ports.
  */
-import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { createServer, type Server } from 'node:net';
 import { parseAddress } from '../../src/base/address.js';
 import { defaultNode } from '../../src/cluster/default-layout.js';
 import { isFree } from '../support/free-ports.js';
@@ -12,8 +10,8 @@ import type { ProcessCluster } from '../support/process-cluster.js';
 import { until } from '../support/until.js';
 
 const PLACES = [1, 2, 3, 4, 5].map((number) => defaultNode(number));
-/** Has the id of the test process whose turn it is. */
-const TURN = join(tmpdir(), 'dcache-test-default-layout');
+/** Listening on this port is the lock. Unlike a file with a process ID, it cannot outlive its owner. */
+const LOCK_PORT = 7100;
 
 /** Tells the scene where the nodes of the default layout will be. */
 export function useDefaultLayout(scene: ProcessCluster, nodes: number): void {
@@ -45,8 +43,8 @@ export async function portsInUse(): Promise<number[]> {
 
 /** For `beforeAll`: waits for other test files, and returns what lets the next one go on. Rejects when somebody else has the ports. */
 export async function takeDefaultPorts(): Promise<() => void> {
-  await until('other tests of the default layout have ended', takesTurn, { deadlineMs: 580_000 });
-  const letGo = (): void => rmSync(TURN, { force: true });
+  const lock = await until(`other tests have released port ${LOCK_PORT}`, tryLock, { deadlineMs: 580_000 });
+  const letGo = (): void => void lock.close();
   const taken = await portsInUse();
   if (taken.length > 0) {
     letGo();
@@ -58,27 +56,14 @@ export async function takeDefaultPorts(): Promise<() => void> {
   return letGo;
 }
 
-/** False while a process that lives has it. */
-function takesTurn(): boolean {
-  const own = `${TURN}-${process.pid}`;
-  writeFileSync(own, String(process.pid));
-  try {
-    linkSync(own, TURN); // so it is never there without the id
-    return true;
-  } catch {
-    if (!isAlive(whoseTurn())) rmSync(TURN, { force: true });
-    return false;
-  } finally {
-    rmSync(own, { force: true });
-  }
-}
-
-function whoseTurn(): number {
-  try {
-    return Number(readFileSync(TURN, 'utf8'));
-  } catch {
-    return 0; // it has just ended
-  }
+function tryLock(): Promise<Server | undefined> {
+  return new Promise((resolve, reject) => {
+    const server = createServer((socket) => socket.destroy()).unref();
+    server.once('error', (error: NodeJS.ErrnoException) =>
+      error.code === 'EADDRINUSE' ? resolve(undefined) : reject(error),
+    );
+    server.listen(LOCK_PORT, '127.0.0.1', () => resolve(server));
+  });
 }
 
 export function isAlive(pid: number): boolean {
