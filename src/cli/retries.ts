@@ -16,14 +16,16 @@ export class Retries {
   }
 
   async run<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    const startedAtMs = performance.now();
+    // One attempt may be a long import of one collection, so the time before its failure does not count.
+    let failedAtMs: number | undefined;
     for (const backoff = new Backoff(RETRY_PAUSES); ; await pause(backoff.next())) {
       try {
         const result = await attempt();
         this.succeededAtMs = performance.now();
         return result;
       } catch (error) {
-        const stalledMs = performance.now() - Math.max(startedAtMs, this.succeededAtMs ?? 0);
+        failedAtMs ??= performance.now();
+        const stalledMs = performance.now() - Math.max(failedAtMs, this.succeededAtMs ?? 0);
         if (!this.mayRetry(error, this.succeededAtMs !== undefined) || stalledMs > this.patienceMs) throw error;
       }
     }

@@ -42,6 +42,8 @@ export class Target {
    * @throws DcacheError if the cluster is full or denies a command, since all later ones would fail too.
    */
   async send(questions: readonly Question[]): Promise<unknown[]> {
+    // The node may have closed an idle connection (the setting `timeout`), or failed since the last call.
+    if (this.connection?.isClosed === true) this.close();
     const connection = (this.connection ??= await retrying(() => this.connect()));
     let replies: unknown[];
     try {

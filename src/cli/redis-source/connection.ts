@@ -62,6 +62,10 @@ export class RedisConnection {
     return connection;
   }
 
+  get isClosed(): boolean {
+    return this.redis.status !== 'ready';
+  }
+
   /** Returns the replies in request order, with an Error for each error reply. Rejects if the connection closes. */
   async ask(questions: readonly Question[]): Promise<unknown[]> {
     if (questions.length === 0) return [];

@@ -1,4 +1,5 @@
 /** Finds the keys that the cluster evicts during an import, whose writes all succeed, from the counters of its nodes. */
+import { DcacheError } from '../../base/errors.js';
 import type { LeftOut } from '../../base/left-out.js';
 import { fetchActivity } from '../../grpc/cluster-client.js';
 import type { EvictionReport } from '../../reports/activity/evicted-keys.js';
@@ -15,8 +16,9 @@ const SETTLING_MS = 250;
 export async function watchEvictions(connection: Connection): Promise<(leftOut: LeftOut) => Promise<void>> {
   const reports = reportSource(connection);
   const startedAtMs = performance.now();
-  const before = await evictionsAt((await reports.fetch()).nodes, connection);
-  return async (leftOut) => {
+  const { nodes: firstNodes } = await reports.fetch();
+  const before = await evictionsAt(firstNodes, connection);
+  const report = async (leftOut: LeftOut): Promise<void> => {
     const { nodes } = await reports.fetch();
     const elapsedMs = performance.now() - startedAtMs;
     if (nodes.some(mayEvict)) await pause(SETTLING_MS);
@@ -27,6 +29,13 @@ export async function watchEvictions(connection: Connection): Promise<(leftOut: 
       leftOut.addMany('eviction', count - earlier, names, `${nodeId} evicted it at the memory limit`);
     }
   };
+  // The import is complete by then, and its report must not be lost.
+  return (leftOut) =>
+    report(leftOut).catch((error: unknown) => {
+      if (!(error instanceof DcacheError)) throw error;
+      const reason = `the nodes could not be asked for their evictions: ${error.message}`;
+      if (firstNodes.some(mayEvict)) leftOut.add('eviction', Buffer.from('unknown keys'), reason);
+    });
 }
 
 function mayEvict({ capBytes, settings }: NodeReport): boolean {

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Target } from '../../../src/cli/migrate/target.js';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
@@ -284,4 +285,12 @@ test('a restore survives the death of a node', async () => {
   cluster.node('n3').signal('SIGKILL');
   await restoring;
   expect(await target.dbsize()).toBe(keys);
+});
+
+test('commands are replayed on a new connection after the node has closed an idle one', async () => {
+  const replayed = await Target.open({ endpoints: cluster.endpoints.join(','), timeout: '10s' });
+  onTestFinished(() => replayed.close());
+  await replayed.send([['quit']]);
+  await cluster.until('the connection is closed', () => replayed['connection']?.isClosed);
+  expect(await replayed.send([['incr', 'n']])).toEqual([1]);
 });
