@@ -44,6 +44,12 @@ scene('after a kill of all, the state begins with the snapshots and nothing is m
   await scene.startAll(OFTEN);
   await load(scene.client(), 0, 300);
   const ids = ['n1', 'n2', 'n3'];
+  await scene.until('every node has taken or received a snapshot', () =>
+    ids.every((id) => /snapshot taken|state restored from a snapshot/.test(scene.node(id).stderr)),
+  );
+  // Later entries are flushed behind the record of the snapshot.
+  await load(scene.client(), 0, 20);
+  await scene.untilEqual();
   await Promise.all(ids.map((id) => scene.node(id).kill()));
   await Promise.all(ids.map((id) => scene.start(id, OFTEN)));
   await scene.untilServing();
