@@ -42,6 +42,7 @@ export class FakePartition implements LedPartition {
   constructor(packer = new ValuePacker()) {
     this.store = new SegmentStore({
       packer,
+      cleansAtRest: true,
       hash: new SipKeyHash(seedOfCluster('0'.repeat(32))),
       intercept: (partition) => this.watch(partition),
     });
