@@ -142,7 +142,7 @@ await runMain(async (args) => {
   requireSupportedNode();
   await ensureDependencies();
   if (chosen.includes('tests') && vitestArgs.length === 0) {
-    say(`Checks, then tests: about ${all ? '55' : '4'} minutes on two processors.`);
+    say(`Checks, then tests: about ${all ? '70' : '5'} minutes on two processors.`);
   }
   const steps = Object.entries(STATIC_STEPS).filter(([name]) => name === 'build' || chosen.includes(name));
   await runInLanes(steps.map(([name, step]) => [name, () => step(all)]));
