@@ -70,6 +70,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     reader.close();
   });
 
+  // Raft mode has no groups.
   test.runIf(shape.mode === 'ecc')('a limit that is too low for the number of groups is refused', async () => {
     await expect(redis.config('SET', 'maxmemory', '16mb')).rejects.toThrow('groups need at least');
   });
@@ -85,6 +86,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     other.close();
   });
 
+  // The Redis port applies the timeout in the same way in both modes.
   test.runIf(shape.mode === 'raft')('the timeout spares blocked, subscribed and monitoring clients', async () => {
     const spared = await Promise.all([connect(), connect(), connect()]);
     const [blocked, subscriber, monitor] = spared;

@@ -129,6 +129,7 @@ for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
     expect(await expectExit(2, ['kv', 'load', join(aof, 'appendonly.aof.2.base.rdb')])).toContain('only one part');
   });
 
+  // The server may not be installed.
   test.skipIf(program === undefined)(
     `stream values whose encoding depends on the server go to ${name} and back`,
     async () => {

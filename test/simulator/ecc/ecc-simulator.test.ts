@@ -26,6 +26,7 @@ test.runIf(TRIES_ALL)('whose turn still hangs when all is healed may be passed o
   expect(report.verdict.type, describeFailure(report)).toBe('passed');
 });
 
+// Two whole runs take too long for every change.
 test.runIf(TRIES_ALL)('a run of ecc mode is the same again for the same seed', async () => {
   const first = await run(5, 'ecc');
   const second = await run(5, 'ecc');
