@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { needs } from '../support/requirements.js';
 import { checkLinearizability } from './check.js';
 import { readJepsenLog } from './jepsen-log.js';
 import { registerModel } from './register-model.js';
@@ -71,18 +72,22 @@ const folder = join(
 const absent = !existsSync(folder);
 
 // The histories are outside test data, used from where they are and never copied into this project.
-describe.skipIf(absent)(`the recorded histories of etcd${absent ? ` (skipped: there is no ${folder})` : ''}`, () => {
-  const expected: unknown = absent ? {} : JSON.parse(readFileSync(join(folder, 'expected.json'), 'utf8'));
-  const names = absent ? [] : readdirSync(folder).filter((name) => name.endsWith('.log'));
+describe(
+  'the recorded histories of etcd',
+  needs(`Porcupine's histories in ${folder} (DCACHE_CONFORMANCE)`, !absent),
+  () => {
+    const expected: unknown = absent ? {} : JSON.parse(readFileSync(join(folder, 'expected.json'), 'utf8'));
+    const names = absent ? [] : readdirSync(folder).filter((name) => name.endsWith('.log'));
 
-  it('are there', () => {
-    expect(names.length).toBeGreaterThan(0);
-  });
+    it('are there', () => {
+      expect(names.length).toBeGreaterThan(0);
+    });
 
-  it.each(names)('%s has its known verdict', (name) => {
-    const operations = readJepsenLog(readFileSync(join(folder, name), 'utf8'));
-    const { verdict } = checkLinearizability(registerModel, operations);
-    expect(verdict).not.toBe('undecided');
-    expect(expected).toHaveProperty([name], verdict === 'linearizable');
-  });
-});
+    it.each(names)('%s has its known verdict', (name) => {
+      const operations = readJepsenLog(readFileSync(join(folder, name), 'utf8'));
+      const { verdict } = checkLinearizability(registerModel, operations);
+      expect(verdict).not.toBe('undecided');
+      expect(expected).toHaveProperty([name], verdict === 'linearizable');
+    });
+  },
+);

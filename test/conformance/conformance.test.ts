@@ -23,9 +23,7 @@ function suite(folder: string, start: () => (directive: Directive) => string): v
       return;
     }
     // The scripts belong to etcd/raft and are not copied into this project.
-    const reason = `no scripts in ${TESTDATA}/${folder}; DCACHE_RAFT_TESTDATA names the folder above it`;
-    console.info(`skipped: ${reason}`);
-    it.skip(reason);
+    it('all scripts', ({ skip }) => skip(`needs etcd's scripts in ${TESTDATA}/${folder} (DCACHE_RAFT_TESTDATA)`));
   });
 }
 

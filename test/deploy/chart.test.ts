@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { read, ROOT } from '../docs/pages.js';
+import { needs } from '../support/requirements.js';
 import { type Machine, Network, untilReady } from './machines.js';
 
 interface Container {
@@ -71,7 +72,7 @@ it('the chart has the version of the package', () => {
   expect(parse(read('deploy/helm/Chart.yaml'))).toMatchObject({ version, appVersion: version });
 });
 
-describe.skipIf(!HAS_HELM)('the chart', () => {
+describe('the chart', needs('Helm', HAS_HELM), () => {
   it('passes helm lint', () => {
     expect(helm(['lint', '--strict'], EXTRAS)).toContain('0 chart(s) failed');
   });
@@ -112,61 +113,65 @@ describe.skipIf(!HAS_HELM)('the chart', () => {
     expect(() => render(values)).toThrow(reason);
   });
 
-  it.runIf(RUNS_PODS)('has pods that form a cluster, create users and write backups', async () => {
-    const find = render(`${EXTRAS}, founders: 3, auth: { users: { app: { role: write, prefixes: ["it's:"] } } }`);
-    const network = new Network();
-    onTestFinished(() => network.close());
-    const hosts = [0, 1, 2].map((i) => `10.0.0.${i + 1} cache-${i}.cache-nodes cache-${i}.cache-nodes.shop.svc\n`);
-    const addPod = async (number: number): Promise<Machine> => {
-      const pod = await network.addMachine(number);
-      await pod.run(`echo '${hosts.join('')}10.0.0.1 cache' >> /etc/hosts`);
-      mkdirSync(join(pod.home, 'secrets'));
-      for (const [key, value] of Object.entries(find('Secret').data ?? {}))
-        writeFileSync(join(pod.home, 'secrets', key), value, 'base64');
-      return pod;
-    };
-    const client = await addPod(9);
-    const nodes = await Promise.all(
-      ['zone-a', '', ''].map(async (zone, i) => {
-        const pod = await addPod(i + 1);
-        const fields = {
-          'metadata.name': `cache-${i}`,
-          'metadata.namespace': 'shop',
-          'spec.nodeName': `host-${i}`,
-          "metadata.labels['topology.kubernetes.io/zone']": zone,
-        };
-        return pod.start(...commandOf(find('StatefulSet'), pod, fields));
-      }),
-    );
-    await untilReady(client, nodes);
-    const [setUsers, env] = commandOf(find('Job'), client);
-    await client.run(setUsers, env);
+  it(
+    'has pods that form a cluster, create users and write backups',
+    needs('TEST_CHART_PODS=1', RUNS_PODS),
+    async () => {
+      const find = render(`${EXTRAS}, founders: 3, auth: { users: { app: { role: write, prefixes: ["it's:"] } } }`);
+      const network = new Network();
+      onTestFinished(() => network.close());
+      const hosts = [0, 1, 2].map((i) => `10.0.0.${i + 1} cache-${i}.cache-nodes cache-${i}.cache-nodes.shop.svc\n`);
+      const addPod = async (number: number): Promise<Machine> => {
+        const pod = await network.addMachine(number);
+        await pod.run(`echo '${hosts.join('')}10.0.0.1 cache' >> /etc/hosts`);
+        mkdirSync(join(pod.home, 'secrets'));
+        for (const [key, value] of Object.entries(find('Secret').data ?? {}))
+          writeFileSync(join(pod.home, 'secrets', key), value, 'base64');
+        return pod;
+      };
+      const client = await addPod(9);
+      const nodes = await Promise.all(
+        ['zone-a', '', ''].map(async (zone, i) => {
+          const pod = await addPod(i + 1);
+          const fields = {
+            'metadata.name': `cache-${i}`,
+            'metadata.namespace': 'shop',
+            'spec.nodeName': `host-${i}`,
+            "metadata.labels['topology.kubernetes.io/zone']": zone,
+          };
+          return pod.start(...commandOf(find('StatefulSet'), pod, fields));
+        }),
+      );
+      await untilReady(client, nodes);
+      const [setUsers, env] = commandOf(find('Job'), client);
+      await client.run(setUsers, env);
 
-    const cli = 'REDISCLI_AUTH=$(cat secrets/app-password) redis-cli -h cache --user app';
-    expect(await client.run(`${cli} -p 7501 set "it's:a" 1; ${cli} -p 7601 -c get "it's:a"`)).toBe('OK\n1\n');
-    expect(await client.run(`${cli} -p 7501 get other`)).toContain('NOPERM');
-    expect(await client.run(`${cli} -p 7701 sentinel get-master-addr-by-name mymaster`)).toContain('.shop.svc\n7501');
-    const metrics = await client.run(
-      'curl -fsS -u "metrics:$(cat secrets/metrics-password)" http://cache:7401/metrics',
-    );
-    expect(metrics).toContain('dcache_raft_has_leader');
-    const status = await client.run('dcache cluster status --json', env);
-    expect(new Set(status.match(/(?<="zone": ?")[^"]+/g))).toEqual(new Set(['zone-a', 'host-1', 'host-2']));
+      const cli = 'REDISCLI_AUTH=$(cat secrets/app-password) redis-cli -h cache --user app';
+      expect(await client.run(`${cli} -p 7501 set "it's:a" 1; ${cli} -p 7601 -c get "it's:a"`)).toBe('OK\n1\n');
+      expect(await client.run(`${cli} -p 7501 get other`)).toContain('NOPERM');
+      expect(await client.run(`${cli} -p 7701 sentinel get-master-addr-by-name mymaster`)).toContain('.shop.svc\n7501');
+      const metrics = await client.run(
+        'curl -fsS -u "metrics:$(cat secrets/metrics-password)" http://cache:7401/metrics',
+      );
+      expect(metrics).toContain('dcache_raft_has_leader');
+      const status = await client.run('dcache cluster status --json', env);
+      expect(new Set(status.match(/(?<="zone": ?")[^"]+/g))).toEqual(new Set(['zone-a', 'host-1', 'host-2']));
 
-    // Every upgrade sets the passwords again. Only a changed one may log out an open connection.
-    const setApp = /dcache user set app .*/.exec(setUsers)?.[0];
-    const session = `
+      // Every upgrade sets the passwords again. Only a changed one may log out an open connection.
+      const setApp = /dcache user set app .*/.exec(setUsers)?.[0];
+      const session = `
       exec 3<>/dev/tcp/cache/7501
       ask() { printf '%s\\r\\n' "$1" >&3; read -r reply <&3 || reply=closed; echo "$reply"; }
       ask "AUTH app $(cat secrets/app-password)"
       ${setApp} >&2; ask DBSIZE
       echo changed > secrets/app-password
       ${setApp} >&2; while [[ $(ask DBSIZE) == :* ]]; do :; done`;
-    expect(await client.run('bash -ec "$SESSION"', { ...env, SESSION: session })).toBe('+OK\r\n:1\r\n');
+      expect(await client.run('bash -ec "$SESSION"', { ...env, SESSION: session })).toBe('+OK\r\n:1\r\n');
 
-    const [oldest, older] = [2001, 2002].map((year) => `cache-backup-${year}0101T000000Z.rdb`);
-    await client.run(`mkdir backups; cd backups; touch ${oldest} ${older} other.rdb`);
-    const [, newest] = /^1 key .* to (\S+):/.exec(await client.run(...commandOf(find('CronJob'), client))) ?? [];
-    expect(readdirSync(join(client.home, 'backups')).toSorted()).toEqual([older, newest, 'other.rdb']);
-  });
+      const [oldest, older] = [2001, 2002].map((year) => `cache-backup-${year}0101T000000Z.rdb`);
+      await client.run(`mkdir backups; cd backups; touch ${oldest} ${older} other.rdb`);
+      const [, newest] = /^1 key .* to (\S+):/.exec(await client.run(...commandOf(find('CronJob'), client))) ?? [];
+      expect(readdirSync(join(client.home, 'backups')).toSorted()).toEqual([older, newest, 'other.rdb']);
+    },
+  );
 });

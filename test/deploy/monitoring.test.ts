@@ -12,6 +12,7 @@ import { renderRecorded } from '../../src/metrics/exposition.js';
 import { MetricsRecorder } from '../../src/metrics/recorder.js';
 import { ERROR_CODES } from '../../src/base/errors.js';
 import { METRICS } from '../../src/base/metrics.js';
+import { needs } from '../support/requirements.js';
 
 interface Rule {
   readonly alert: string;
@@ -76,12 +77,9 @@ test('each alert names its paragraph in the manual, and each paragraph has its a
   }
 });
 
-const hasPromtool = spawnSync('promtool', ['--version'], { timeout: 10_000 }).status === 0;
-if (!hasPromtool)
-  process.stderr.write('monitoring.test.ts: no promtool here, so nobody checks the syntax of the rules\n');
+const hasPromtool = spawnSync('promtool', ['--version']).status === 0;
 
-// Skipped without promtool, which is no package of this project.
-test.skipIf(!hasPromtool)('promtool takes the rules, and the queries of the dashboard', () => {
+test('promtool takes the rules, and the queries of the dashboard', needs('promtool', hasPromtool), () => {
   const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));
   try {
     const asRules = queries.map(([, expr], i) => {

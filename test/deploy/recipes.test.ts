@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { blocksOf, ROOT } from '../docs/pages.js';
 import type { Child } from '../support/child.js';
+import { needs } from '../support/requirements.js';
 import { CAN_SIMULATE, type Machine, Network, untilReady } from './machines.js';
 
 const HOSTS_PAGE = 'docs/operations/deployment.md';
@@ -39,7 +40,7 @@ async function startService(machine: Machine, recipe: string): Promise<Child> {
   return machine.start(script.join('\n'));
 }
 
-describe.skipIf(!CAN_SIMULATE)('the recipe', () => {
+describe('the recipe', needs('network and mount namespaces, and iproute2', CAN_SIMULATE), () => {
   it.each([
     { name: 'separate hosts', page: HOSTS_PAGE, start: (machine: Machine, recipe: string) => machine.start(recipe) },
     { name: 'systemd', page: 'deploy/README.md', start: startService },

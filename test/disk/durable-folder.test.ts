@@ -3,6 +3,7 @@ import { type fsyncSync, mkdtempSync, type readlinkSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
+import { NEEDS_LINUX } from '../support/requirements.js';
 
 /** Paths that were flushed, as they were called then. */
 const flushed = vi.hoisted((): string[] => []);
@@ -18,23 +19,20 @@ vi.mock('node:fs', async (original) => {
 });
 
 // Elsewhere there is no /proc to tell the path of what is flushed.
-test.skipIf(process.platform !== 'linux')(
-  'each folder that has a new entry, from the log up to what was there before',
-  async () => {
-    // Test files of one worker share their modules, and another may have loaded these two with the real node:fs.
-    vi.resetModules();
-    const { makeDurableFolder } = await import('../../src/disk/durable-folder.js');
-    const { createLog } = await import('../../src/disk/lmdb/open-log.js');
-    const top = mkdtempSync(join(tmpdir(), 'dcache-durable-'));
-    const data = join(top, 'a/b');
-    makeDurableFolder(data);
-    expect(flushed.splice(0)).toEqual([join(top, 'a'), top]);
-    makeDurableFolder(data);
-    expect(flushed).toEqual([]);
-    await createLog(join(data, 'log'), 1024 * 1024);
-    const folders = flushed.filter((path) => !/\.\w+$/.test(path));
-    expect(folders.at(-2)).toMatch(/log-unfinished-\w+$/);
-    expect(folders.at(-1)).toBe(data);
-    rmSync(top, { recursive: true });
-  },
-);
+test('each folder that has a new entry, from the log up to what was there before', NEEDS_LINUX, async () => {
+  // Test files of one worker share their modules, and another may have loaded these two with the real node:fs.
+  vi.resetModules();
+  const { makeDurableFolder } = await import('../../src/disk/durable-folder.js');
+  const { createLog } = await import('../../src/disk/lmdb/open-log.js');
+  const top = mkdtempSync(join(tmpdir(), 'dcache-durable-'));
+  const data = join(top, 'a/b');
+  makeDurableFolder(data);
+  expect(flushed.splice(0)).toEqual([join(top, 'a'), top]);
+  makeDurableFolder(data);
+  expect(flushed).toEqual([]);
+  await createLog(join(data, 'log'), 1024 * 1024);
+  const folders = flushed.filter((path) => !/\.\w+$/.test(path));
+  expect(folders.at(-2)).toMatch(/log-unfinished-\w+$/);
+  expect(folders.at(-1)).toBe(data);
+  rmSync(top, { recursive: true });
+});

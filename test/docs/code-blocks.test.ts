@@ -137,7 +137,7 @@ describe.each(PAGES)('%s', (page) => {
       const commands = commandsIn(text).filter(({ command }) => command !== 'npm run quickstart');
       for (const { command } of commands.filter((typed) => !ASSIGNMENT.test(typed.command))) {
         const [program = ''] = command.split(' ');
-        if (spawnSync('sh', ['-c', `command -v ${program}`]).status !== 0) skip(`there is no ${program} here`);
+        if (spawnSync('sh', ['-c', `command -v ${program}`]).status !== 0) skip(`needs ${program}`);
       }
       await typeCommands(commands);
     },

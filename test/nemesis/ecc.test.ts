@@ -1,11 +1,12 @@
 /** These tests need the proxies of link-proxies.ts, which work only on Linux. */
 import { expect, test } from 'vitest';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { expectToPass, faultsIn, LIVE_TIMEOUT_MS } from './live-run.js';
 
 // Skipped elsewhere: processes are stopped and links cut by means of Linux (/proc, network namespaces).
-test.runIf(process.platform === 'linux')(
+test(
   'five nodes in ecc mode: what clients saw is linearizable, whatever a seed does to processes and links',
-  { timeout: LIVE_TIMEOUT_MS },
+  { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },
   async () => {
     const report = await expectToPass({ mode: 'ecc', nodes: 5, code: { k: 3, m: 2 } }, 4, 12);
     expect(faultsIn(report)).toBeGreaterThan(0);

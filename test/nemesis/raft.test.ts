@@ -9,14 +9,15 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Child } from '../support/child.js';
 import { requireBuild } from '../support/dist.js';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { LIVE_TIMEOUT_MS } from './live-run.js';
 
 const NEMESIS = join(import.meta.dirname, '../../bin/nemesis.mjs');
 
 // Skipped elsewhere: processes are stopped and links cut by means of Linux (/proc, network namespaces).
-test.runIf(process.platform === 'linux')(
+test(
   'three nodes in raft mode: what clients saw is linearizable, whatever a seed does to processes and links',
-  { timeout: LIVE_TIMEOUT_MS },
+  { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },
   async () => {
     requireBuild();
     const folder = mkdtempSync(join(tmpdir(), 'dcache-nemesis-'));

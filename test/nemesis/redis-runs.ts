@@ -1,6 +1,7 @@
 /** Defines tests that run the nemesis with Redis clients. */
 import { expect, test } from 'vitest';
 import { describeShape, type ClusterShape } from '../../src/bench/cluster/shape.js';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { expectToPass, faultsIn, LIVE_TIMEOUT_MS } from './live-run.js';
 import type { Protocol } from './protocols.js';
 
@@ -11,9 +12,9 @@ export function testOverRedis(
   seconds: number,
 ): void {
   // Skipped elsewhere: processes are stopped and links cut by means of Linux (/proc, network namespaces).
-  test.runIf(process.platform === 'linux')(
+  test(
     `${describeShape(shape)}, over ${protocol}: what clients saw is linearizable, whatever seed ${seed} does`,
-    { timeout: LIVE_TIMEOUT_MS },
+    { ...NEEDS_LINUX, timeout: LIVE_TIMEOUT_MS },
     async () => {
       const report = await expectToPass(shape, seed, seconds, protocol);
       expect(faultsIn(report)).toBeGreaterThan(0);

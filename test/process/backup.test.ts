@@ -10,13 +10,14 @@ import { keyBeside } from '../../src/redis/collections/put-collection.js';
 import { writeRdb } from '../../src/redis/dump/write-rdb.js';
 import { PLAIN } from '../../src/security/dialer.js';
 import { SWAP_LABEL } from '../../src/service/whole-collections.js';
-import { NEWER_SERVERS } from '../redis-clients/newer-servers.js';
+import { NEWER_SERVERS, needsServer } from '../redis-clients/newer-servers.js';
 import { SHAPES, startUnhurried } from '../redis-clients/redis-cluster.js';
 import { Child } from '../support/child.js';
 import { commandHere } from '../support/command-here.js';
 import { stringsIn } from '../support/memory-spool.js';
 import { DCACHE, type ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { needs } from '../support/requirements.js';
 import { contentsOf, fillWithAllTypes, FUTURE_MS } from './backup-contents.js';
 
 const HAS_REDIS = spawnSync('redis-server', ['--version']).status === 0;
@@ -92,9 +93,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await redis.flushall();
   });
 
-  test.runIf(shape.mode === 'ecc').each(['SIGTERM', 'SIGKILL'] as const)(
-    '%s leaves the previous file',
-    async (signal) => {
+  if (shape.mode === 'ecc') {
+    test.each(['SIGTERM', 'SIGKILL'] as const)('%s leaves the previous file', async (signal) => {
       // Another capture holds the last node, so that the command cannot finish.
       const other = openCaptureLink(cluster.endpoints.toSorted().at(-1) ?? '', PLAIN);
       await other.send({ id: signal, step: 'open', pauseMs: 0 });
@@ -107,10 +107,10 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       await other.send({ id: signal, step: 'release', pauseMs: 0 }).finally(() => other.close());
       expect(readFileSync(join(cluster.folder, 'kept.rdb'), 'latin1')).toBe('previous');
       expect(hasTemporary()).toBe(signal === 'SIGKILL');
-    },
-  );
+    });
+  }
 
-  describe.runIf(HAS_REDIS)('with all types', () => {
+  describe('with all types', needs('redis-server', HAS_REDIS), () => {
     let contents: unknown;
     beforeAll(async () => {
       await fillWithAllTypes(redis);
@@ -153,36 +153,39 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       'redis7.4': NEWER_SERVERS.redis8,
       valkey9: NEWER_SERVERS.valkey,
     })) {
-      test.runIf(program !== undefined && shape.mode === 'ecc')(`the format ${format} has field TTLs`, async () => {
-        expect(await backUp('newer.rdb', '--rdb-format', format)).not.toHaveProperty('omissions');
-        const read = async (server: Redis): Promise<unknown> => [
-          await contentsOf(server),
-          await server.call('HPEXPIRETIME', 'ttls', 'FIELDS', 3, 'field0', 'field1', 'large'),
-        ];
-        expect(await loaded('newer.rdb', read, program)).toEqual([contents, [-1, FUTURE_MS, 2 * FUTURE_MS]]);
-      });
+      if (shape.mode === 'ecc') {
+        test(`the format ${format} has field TTLs`, needsServer(program), async () => {
+          expect(await backUp('newer.rdb', '--rdb-format', format)).not.toHaveProperty('omissions');
+          const read = async (server: Redis): Promise<unknown> => [
+            await contentsOf(server),
+            await server.call('HPEXPIRETIME', 'ttls', 'FIELDS', 3, 'field0', 'field1', 'large'),
+          ];
+          expect(await loaded('newer.rdb', read, program)).toEqual([contents, [-1, FUTURE_MS, 2 * FUTURE_MS]]);
+        });
+      }
     }
 
-    test.runIf(shape.mode === 'raft')(
-      'stdout gets the file, and a reader that leaves half-way fails the command',
-      async () => {
+    if (shape.mode === 'raft') {
+      test('stdout gets the file, and a reader that leaves half-way fails the command', async () => {
         expect(await shell('"$DCACHE" backup - | cat > piped.rdb')).toBe(0);
         expect(await loaded('piped.rdb', contentsOf)).toEqual(contents);
         expect(await shell('"$DCACHE" backup - | head -c 1000')).not.toBe(0);
-      },
-    );
+      });
+    }
 
     test('redis-cli --rdb gets the file', async () => {
       expect(await shell(`redis-cli -u redis://${cluster.planOf('n3').redis} --rdb synced.rdb`)).toBe(0);
       expect(await loaded('synced.rdb', contentsOf)).toEqual(contents);
     });
 
-    test.runIf(shape.mode === 'raft')('a plain SYNC gets the length first', async () => {
-      const socket = await RedisSocket.open(cluster.planOf('n3').redis);
-      socket.send('SYNC\r\n');
-      const [, length, file] = /^\n*\$(\d+)\r\n(REDIS.*)$/s.exec(await socket.rest()) ?? [];
-      expect(file?.length).toBe(Number(length));
-    });
+    if (shape.mode === 'raft') {
+      test('a plain SYNC gets the length first', async () => {
+        const socket = await RedisSocket.open(cluster.planOf('n3').redis);
+        socket.send('SYNC\r\n');
+        const [, length, file] = /^\n*\$(\d+)\r\n(REDIS.*)$/s.exec(await socket.rest()) ?? [];
+        expect(file?.length).toBe(Number(length));
+      });
+    }
 
     test('BGSAVE and SAVE write the file that CONFIG GET names', async () => {
       const setting = async (name: string): Promise<string> =>

@@ -7,6 +7,7 @@ import { expect, test } from 'vitest';
 import { notInstalled } from '../../src/bench/compare/compare.js';
 import type { CompareReport } from '../../src/bench/report/compare-report.js';
 import type { RunReport } from '../../src/bench/report/run-report.js';
+import { needs } from '../support/requirements.js';
 import { retryTransient } from '../support/retry-transient.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 
@@ -148,9 +149,9 @@ const RIVALS = ['redis', 'memcached', 'etcd'] as const;
 /** Where none of them is installed there is nobody to be compared with. */
 const installed = RIVALS.filter((name) => notInstalled([name]).length === 0);
 
-test.skipIf(installed.length === 0)(
+test(
   'a comparison starts whatever is installed, asks all the same, and leaves nothing',
-  { timeout: SCENE_TIMEOUT_MS },
+  { ...needs(`one of ${RIVALS.join(', ')}`, installed.length > 0), timeout: SCENE_TIMEOUT_MS },
   () =>
     playScene(async (scene) => {
       const systems = ['raft', ...installed];

@@ -1,9 +1,10 @@
 /** Tests machines whose clocks are stepped, or are paused together with the machine. */
 import { describe, expect, test } from 'vitest';
 import { CLOCK_TOLERANCE_MS } from '../../src/store/log/log-clock.js';
-import { CAN_SET_CLOCKS, NodeClocks } from '../support/node-clocks.js';
+import { NodeClocks } from '../support/node-clocks.js';
 import type { ClusterShape, NodeFlags } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { retryTransient } from '../support/retry-transient.js';
 import { primaryOf, RS_3_2, untilRedundant, untilWritten } from './ecc-scene.js';
 import { getText, playScene, SCENE_TIMEOUT_MS, setText, type Scene } from './harness.js';
@@ -18,7 +19,7 @@ function clockScene(
   play: (scene: Scene, clocks: NodeClocks) => Promise<void>,
 ): void {
   // Elsewhere no library can be loaded before the C library in this way.
-  test.skipIf(!CAN_SET_CLOCKS)(name, { timeout: SCENE_TIMEOUT_MS }, () =>
+  test(name, { ...NEEDS_LINUX, timeout: SCENE_TIMEOUT_MS }, () =>
     playScene(async (scene) => {
       const clocks = new NodeClocks(scene.folder);
       scene.environmentOf = (id) => clocks.environmentOf(id);

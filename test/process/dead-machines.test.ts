@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { requireBuild } from '../support/dist.js';
 import { DCACHE } from '../support/process-cluster.js';
+import { needs } from '../support/requirements.js';
 
 const APART = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc', '--propagation', 'private'];
 /** The system gives up on a machine that is off after 130 s. */
@@ -60,9 +61,9 @@ function apart(script: string): Promise<string> {
   );
 }
 
-describe.skipIf(!MAY_BE_APART)(
-  'while a machine is off (takes root and `ip` to try)',
-  { timeout: SOON_MS + 10_000 },
+describe(
+  'while a machine is off',
+  { ...needs('root and iproute2, for a network namespace', MAY_BE_APART), timeout: SOON_MS + 10_000 },
   () => {
     test('commands and programs end with their answers, and changes are asked of the next node', async () => {
       const printed = await apart(`

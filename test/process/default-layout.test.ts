@@ -8,6 +8,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { EXIT_RESTART } from '../../src/base/errors.js';
 import type { Child } from '../support/child.js';
 import { DCACHE } from '../support/process-cluster.js';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { isAlive, portsInUse, takeDefaultPorts, useDefaultLayout } from './default-places.js';
 import { untilRedundant } from './ecc-scene.js';
 import { playScene } from './harness.js';
@@ -224,8 +225,9 @@ describe.sequential('the default layout', () => {
   });
 
   // Elsewhere there is no /proc to tell when all nodes have been started.
-  test.skipIf(process.platform !== 'linux')(
+  test(
     'when cluster start dies before its nodes listen for that, they do not stay behind either',
+    NEEDS_LINUX,
     async () => {
       await playScene(async (scene) => {
         useDefaultLayout(scene, 3);

@@ -1,6 +1,7 @@
 /** Tests a disk that stops responding without an error. */
 import { expect, test } from 'vitest';
-import { CAN_HANG_DISKS, HangingDisks } from '../support/hanging-disk.js';
+import { HangingDisks } from '../support/hanging-disk.js';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
 import { setAll, untilRedundant } from './ecc-scene.js';
 import { playScene, readAll, type Scene, SCENE_TIMEOUT_MS } from './harness.js';
@@ -12,12 +13,12 @@ async function isReady(scene: Scene, id: string): Promise<boolean> {
 }
 
 // Preloading a library needs Linux.
-test.runIf(CAN_HANG_DISKS).each([
+test.each([
   { mode: 'ecc', flags: { persist: 'always' } },
   { mode: 'raft', flags: {} },
 ] as const)(
   'in $mode mode a leader whose disk hangs steps out and says why, the others serve, and it returns with its disk',
-  { timeout: SCENE_TIMEOUT_MS },
+  { ...NEEDS_LINUX, timeout: SCENE_TIMEOUT_MS },
   ({ mode, flags }) =>
     playScene(
       async (scene) => {

@@ -71,9 +71,11 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   // Raft mode has no groups.
-  test.runIf(shape.mode === 'ecc')('a limit that is too low for the number of groups is refused', async () => {
-    await expect(redis.config('SET', 'maxmemory', '16mb')).rejects.toThrow('groups need at least');
-  });
+  if (shape.mode === 'ecc') {
+    test('a limit that is too low for the number of groups is refused', async () => {
+      await expect(redis.config('SET', 'maxmemory', '16mb')).rejects.toThrow('groups need at least');
+    });
+  }
 
   test('the threshold of the slow log applies to other nodes', async () => {
     const other = await connect();
@@ -87,21 +89,23 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   });
 
   // The Redis port applies the timeout in the same way in both modes.
-  test.runIf(shape.mode === 'raft')('the timeout spares blocked, subscribed and monitoring clients', async () => {
-    const spared = await Promise.all([connect(), connect(), connect()]);
-    const [blocked, subscriber, monitor] = spared;
-    const popped = blocked.ask('BLPOP', 'queue', '0');
-    await Promise.all([subscriber.ask('SUBSCRIBE', 'news'), monitor.ask('MONITOR')]);
-    const idle = await connect();
-    await idle.ask('CONFIG', 'SET', 'timeout', '1');
-    expect(await idle.rest()).toBe('');
-    await cli('config', 'timeout', '--reset');
-    const late = await connect();
-    expect((await late.ask('CLIENT', 'LIST')).match(/\bid=/g)).toHaveLength(4);
-    await late.ask('RPUSH', 'queue', 'job');
-    expect(await popped).toContain('job');
-    for (const client of [...spared, late]) client.close();
-  });
+  if (shape.mode === 'raft') {
+    test('the timeout spares blocked, subscribed and monitoring clients', async () => {
+      const spared = await Promise.all([connect(), connect(), connect()]);
+      const [blocked, subscriber, monitor] = spared;
+      const popped = blocked.ask('BLPOP', 'queue', '0');
+      await Promise.all([subscriber.ask('SUBSCRIBE', 'news'), monitor.ask('MONITOR')]);
+      const idle = await connect();
+      await idle.ask('CONFIG', 'SET', 'timeout', '1');
+      expect(await idle.rest()).toBe('');
+      await cli('config', 'timeout', '--reset');
+      const late = await connect();
+      expect((await late.ask('CLIENT', 'LIST')).match(/\bid=/g)).toHaveLength(4);
+      await late.ask('RPUSH', 'queue', 'job');
+      expect(await popped).toContain('job');
+      for (const client of [...spared, late]) client.close();
+    });
+  }
 
   test('the settings and all keys outlive a restart of all nodes whose flags would evict', async () => {
     await cli('config', 'maxmemory-policy', '--reset');

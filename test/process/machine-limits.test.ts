@@ -10,6 +10,7 @@ import { planConnections } from '../../src/security/connection-limits.js';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { NEEDS_LINUX, needs } from '../support/requirements.js';
 import { retryTransient } from '../support/retry-transient.js';
 import { untilRedundant } from './ecc-scene.js';
 import { readAll, Scene } from './harness.js';
@@ -61,38 +62,41 @@ async function leak(address: string, count: number): Promise<Socket[]> {
   return sockets;
 }
 
-test.skipIf(process.platform !== 'linux').each([
+test.each([
   { shape: ECC, flags: { persist: 'always' } },
   { shape: RAFT, flags: { 'snapshot-bytes': '1000000' } },
-])('$shape.mode mode: leaked connections leave descriptors for the disk and for peers', ({ shape, flags }) =>
-  withScene(shape, async (scene) => {
-    scene.script = 'ulimit -n 512; exec "$@"';
-    await scene.startAll(flags);
-    const full = shape.mode === 'raft' ? await scene.leader() : 'n1';
-    const [other = ''] = scene.founders.filter((id) => id !== full);
-    const { redis, client, http } = scene.planOf(full);
-    expect(await ask(redis, 'INFO', 'clients')).toContain(`maxclients:${planConnections(512).clients}\r`);
-    const leaked = [...(await leak(redis, 520)), ...(await leak(client, 200)), ...(await leak(http, 200))];
+])(
+  '$shape.mode mode: leaked connections leave descriptors for the disk and for peers',
+  NEEDS_LINUX,
+  ({ shape, flags }) =>
+    withScene(shape, async (scene) => {
+      scene.script = 'ulimit -n 512; exec "$@"';
+      await scene.startAll(flags);
+      const full = shape.mode === 'raft' ? await scene.leader() : 'n1';
+      const [other = ''] = scene.founders.filter((id) => id !== full);
+      const { redis, client, http } = scene.planOf(full);
+      expect(await ask(redis, 'INFO', 'clients')).toContain(`maxclients:${planConnections(512).clients}\r`);
+      const leaked = [...(await leak(redis, 520)), ...(await leak(client, 200)), ...(await leak(http, 200))];
 
-    const isRefused = async (): Promise<boolean> =>
-      (await ask(redis, 'PING')).startsWith('-ERR max number of clients reached');
-    await scene.until('Redis clients are refused', isRefused);
-    await expect(scene.client(full).count({ timeoutMs: 2_000 })).rejects.toThrow('max number of clients reached');
+      const isRefused = async (): Promise<boolean> =>
+        (await ask(redis, 'PING')).startsWith('-ERR max number of clients reached');
+      await scene.until('Redis clients are refused', isRefused);
+      await expect(scene.client(full).count({ timeoutMs: 2_000 })).rejects.toThrow('max number of clients reached');
 
-    // The other node forwards these over connections that it has yet to make, and they fill several journal files or snapshots.
-    const value = randomBytes(150_000).toString('hex');
-    for (let i = 0; i < 100; i++) {
-      await scene.until(
-        'a write succeeds',
-        async () => (await ask(scene.planOf(other).redis, 'SET', `key ${i}`, value)) === '+OK\r\n',
-      );
-    }
-    expect((await scene.status(full))?.up).toBe(3);
-    expect(scene.node(full).output).not.toContain('EMFILE');
+      // The other node forwards these over connections that it has yet to make, and they fill several journal files or snapshots.
+      const value = randomBytes(150_000).toString('hex');
+      for (let i = 0; i < 100; i++) {
+        await scene.until(
+          'a write succeeds',
+          async () => (await ask(scene.planOf(other).redis, 'SET', `key ${i}`, value)) === '+OK\r\n',
+        );
+      }
+      expect((await scene.status(full))?.up).toBe(3);
+      expect(scene.node(full).output).not.toContain('EMFILE');
 
-    for (const socket of leaked) socket.destroy();
-    await scene.until('Redis clients are served again', async () => !(await isRefused()));
-  }),
+      for (const socket of leaked) socket.destroy();
+      await scene.until('Redis clients are served again', async () => !(await isRefused()));
+    }),
 );
 
 /** Shows the node a cgroup limit, in a mount namespace of its own. Nothing enforces it. */
@@ -102,7 +106,7 @@ function underCgroup(mib: number): string {
   return `exec unshare --mount sh -ec 'mount -t tmpfs none /sys/fs/cgroup; ${files}; exec "$@"' ${mib * MIB} "$@"`;
 }
 
-describe.skipIf(!MAY_MOUNT)('under a cgroup limit (takes root to try)', () => {
+describe('under a cgroup limit', needs('root, for a mount namespace', MAY_MOUNT), () => {
   const KEYS = Array.from({ length: 240 }, (_, i) => `key ${i}`);
   const valueOf = (key: string): string => key.padEnd(300_000, '.');
 

@@ -4,6 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
+import { NEEDS_LINUX } from '../support/requirements.js';
 import { placesByNode, setAll, untilRedundant } from './ecc-scene.js';
 import { playScene, SCENE_TIMEOUT_MS, type Scene } from './harness.js';
 import { Load } from './load/load.js';
@@ -75,9 +76,9 @@ test(
 );
 
 // A limit on the size of files stands in for a full disk, and only Linux can set it for a process that runs.
-test.runIf(process.platform === 'linux')(
+test(
   'a node whose disk is full while a place moves to it ends, and says why',
-  { timeout: SCENE_TIMEOUT_MS },
+  { ...NEEDS_LINUX, timeout: SCENE_TIMEOUT_MS },
   () =>
     moveScene(async (scene) => {
       const node = scene.node('n4');

@@ -3,12 +3,10 @@
  * dashboard within a minute.
  */
 import { expect, test } from 'vitest';
-import { BROWSER, dumpPage } from '../support/browser.js';
+import { NEEDS_BROWSER, dumpPage } from '../support/browser.js';
 import type { ClusterShape } from '../support/process-cluster.js';
 import { playScene, SCENE_TIMEOUT_MS, setText, type Scene } from './harness.js';
 import { RS_3_2, untilRedundant } from './ecc-scene.js';
-
-if (BROWSER === undefined) process.stderr.write('page.test.ts: no Chromium here, so nobody looks at the page\n');
 
 const RS_2_1: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 const MINUTE_MS = 60_000;
@@ -39,9 +37,9 @@ async function untilTold(scene: Scene, words: string): Promise<string> {
 }
 
 // Skipped without a Chromium, which is no package of this project.
-test.skipIf(BROWSER === undefined)(
+test(
   'the page names a hot key, and a node that is down with the command that starts it',
-  { timeout: SCENE_TIMEOUT_MS + MINUTE_MS },
+  { ...NEEDS_BROWSER, timeout: SCENE_TIMEOUT_MS + MINUTE_MS },
   () =>
     playScene(async (scene) => {
       await scene.startAll();

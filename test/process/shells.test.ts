@@ -3,10 +3,11 @@
  * against a real node.
  */
 import { spawn, type ChildProcess, type ChildProcessWithoutNullStreams, type StdioOptions } from 'node:child_process';
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandHere } from '../support/command-here.js';
 import { DCACHE, ProcessCluster } from '../support/process-cluster.js';
+import { NEEDS_DEV_FULL, NEEDS_LINUX } from '../support/requirements.js';
 
 let cluster: ProcessCluster;
 
@@ -63,18 +64,15 @@ test('nothing on stdin empties no key', async () => {
   expect(err).toBe('error: no value: stdin is empty. Write an empty value as ""\n'.repeat(2));
 });
 
-test.runIf(process.platform === 'linux')(
-  'a value that was forgotten in a loop is not the rest of its list',
-  async () => {
-    const script = `
+test('a value that was forgotten in a loop is not the rest of its list', NEEDS_LINUX, async () => {
+  const script = `
     printf 'x1\\nx2\\nx3\\n' > names.txt
     while read -r k; do dcache kv set "$k" $VALUE; echo "$k $?"; done < names.txt
     dcache kv scan x; { read -r k; dcache kv set "$k" --file -; } < names.txt; dcache kv get x1; dcache kv set x2 < names.txt`;
-    const { out, err } = await shell(script);
-    expect(out).toBe('x1 2\nx2 2\nx3 2\nOK\nx2\nx3\nOK\n');
-    expect(err).toContain('such as the input of a loop');
-  },
-);
+  const { out, err } = await shell(script);
+  expect(out).toBe('x1 2\nx2 2\nx3 2\nOK\nx2\nx3\nOK\n');
+  expect(err).toContain('such as the input of a loop');
+});
 
 test('a value that was forgotten in a loop over a pipe is told of, and no value that is usually piped', async () => {
   const loop = `printf 'p1\\np2\\np3\\n' | while read -r k; do dcache kv set "$k" $VALUE; done`;
@@ -95,7 +93,7 @@ test('a command ends when nobody reads its output any more, and that is no failu
   }
 });
 
-test.runIf(existsSync('/dev/full'))('a full disk behind stdout is told, and what was asked for is done', async () => {
+test('a full disk behind stdout is told, and what was asked for is done', NEEDS_DEV_FULL, async () => {
   const full = openSync('/dev/full', 'w');
   const child = start(['kv', 'set', 'told', 'nobody'], ['ignore', full, 'pipe']);
   closeSync(full);

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DCACHE, ProcessCluster } from '../support/process-cluster.js';
+import { NEEDS_DEV_FULL, needs } from '../support/requirements.js';
 import { until } from '../support/until.js';
 
 const works = (command: string, ...args: string[]): boolean => spawnSync(command, args).status === 0;
@@ -82,7 +83,7 @@ describe('a node whose log nobody reads', () => {
   });
 
   // Only Linux has a file that is always full.
-  test.skipIf(!existsSync('/dev/full'))('starts and stops where the disk of the log is full', async () => {
+  test('starts and stops where the disk of the log is full', NEEDS_DEV_FULL, async () => {
     const { child, ended } = start(process.execPath, nodeCommand('n2'), [
       'ignore',
       'ignore',
@@ -93,7 +94,7 @@ describe('a node whose log nobody reads', () => {
     expect(await ended).toBe(0);
   });
 
-  test.skipIf(!HAS_TERMINALS)('stops in good order when its terminal is closed (takes `script`)', async () => {
+  test('stops in good order when its terminal is closed', needs('script from util-linux', HAS_TERMINALS), async () => {
     const told = join(cluster.folder, 'exit-code');
     const command = [process.execPath, ...nodeCommand('n3')].join(' ');
     const { child } = start('script', ['-qec', `trap '' HUP; ${command}; echo $? > ${told}`, '/dev/null'], 'pipe');
@@ -151,7 +152,7 @@ test('a node that was started with nohup outlives the terminal', async () => {
   expect(await ended).toBe(0);
 });
 
-describe.skipIf(!MAY_CHANGE_USER)('a user whom /etc/passwd does not know (takes root to try)', () => {
+describe('a user whom /etc/passwd does not know', needs('root, to change the user', MAY_CHANGE_USER), () => {
   test.each([{ HOME: '/' }, {}])('runs commands with no more than %o', (env) => {
     const as = ['--reuid=10001', '--regid=10001', '--clear-groups', process.execPath, DCACHE, '--version'];
     const { stdout, stderr, status } = spawnSync('setpriv', as, {
@@ -163,7 +164,7 @@ describe.skipIf(!MAY_CHANGE_USER)('a user whom /etc/passwd does not know (takes 
   });
 });
 
-describe.skipIf(!MAY_BE_FIRST)('the first process of a container (takes root to try)', () => {
+describe('the first process of a container', needs('root, for a PID namespace', MAY_BE_FIRST), () => {
   /** Of a process that `unshare` has started. */
   const childOf = (pid: number): Promise<number> =>
     until('it has a child', () => Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')) || undefined);

@@ -11,6 +11,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { needs } from '../support/requirements.js';
 import { EVENTS } from './scripts/events.js';
 import type { Line } from './scripts/script.js';
 
@@ -125,11 +126,18 @@ export function testAcrossNodes(cluster: () => ProcessCluster): void {
   });
 
   // It is no package of npm. PYTHON may name a Python that has it.
-  test.skipIf(!HAS_CACHING_PYTHON)('redis-py keeps what it reads, until it changes at another node', async () => {
-    const addresses = ['n2', 'n3'].map((id) => `redis://${cluster().planOf(id).redis}`);
-    const { stdout } = await promisify(execFile)(PYTHON, [join(import.meta.dirname, 'cached_reads.py'), ...addresses]);
-    expect(stdout.trim()).toBe('kept: 1, read: old old new');
-  });
+  test(
+    'redis-py keeps what it reads, until it changes at another node',
+    needs('redis-py 5.1 or later (PYTHON)', HAS_CACHING_PYTHON),
+    async () => {
+      const addresses = ['n2', 'n3'].map((id) => `redis://${cluster().planOf(id).redis}`);
+      const { stdout } = await promisify(execFile)(PYTHON, [
+        join(import.meta.dirname, 'cached_reads.py'),
+        ...addresses,
+      ]);
+      expect(stdout.trim()).toBe('kept: 1, read: old old new');
+    },
+  );
 
   test('who tracks a prefix hears of its keys, whichever node leads them, and of a flush', async () => {
     const tracker = await connect('n2', 'redisCluster');

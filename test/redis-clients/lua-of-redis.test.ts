@@ -4,11 +4,12 @@
  */
 import { spawnSync } from 'node:child_process';
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, it, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startRedisServers, type RedisServers } from '../../src/bench/rivals/redis.js';
 import { EmptyCache } from '../redis/scripts/empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from '../redis/scripts/some-scripts.js';
 import { RedisSocket } from '../support/redis-socket.js';
+import { needs } from '../support/requirements.js';
 
 /** Messages differ between versions. */
 const RECORDED_FROM = '7.0.';
@@ -88,7 +89,7 @@ const someScript = fc.oneof(
   fc.tuple(someStruct, someBytes).map(([letters, bytes]) => `return {pcall(struct.unpack, '${letters}', ${bytes})}`),
 );
 
-describe.runIf(version.startsWith(RECORDED_FROM))('beside a real Redis', () => {
+describe('beside a real Redis', needs(`redis-server ${RECORDED_FROM}x`, version.startsWith(RECORDED_FROM)), () => {
   beforeAll(async () => {
     servers = await startRedisServers(0, AbortSignal.timeout(30_000));
     socket = await RedisSocket.open(`127.0.0.1:${servers.ports[0]}`);
@@ -115,9 +116,3 @@ describe.runIf(version.startsWith(RECORDED_FROM))('beside a real Redis', () => {
     await fc.assert(property, { numRuns: 2_000 });
   });
 });
-
-if (!version.startsWith(RECORDED_FROM)) {
-  const reason = `no redis-server ${RECORDED_FROM}x to compare scripts with`;
-  console.info(`skipped: ${reason}`);
-  it.skip(reason);
-}

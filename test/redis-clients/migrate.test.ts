@@ -7,7 +7,7 @@ import { Scene } from '../process/harness.js';
 import { Child } from '../support/child.js';
 import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
-import { NEWER_SERVERS } from './newer-servers.js';
+import { NEWER_SERVERS, needsServer } from './newer-servers.js';
 
 const scene = new Scene({ mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } });
 const LIBRARY = "#!lua name=greeting\nredis.register_function('hello', function() return 'grüß' end)";
@@ -81,7 +81,7 @@ test.for([
 ] as const)(
   '%s is followed across a broken connection, and gets everything back',
   async ([, program, extra], { skip }) => {
-    skip(program === undefined);
+    skip(program === undefined, needsServer(program).meta?.skipReason);
     const [source, back] = [await startServer([], program), await startServer([], program)];
     await send(source, `${ALL_TYPES}; ${extra}`);
     await source.client.function('LOAD', LIBRARY);

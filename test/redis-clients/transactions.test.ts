@@ -49,13 +49,15 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     ]);
   });
 
-  test.runIf(shape.mode === 'ecc')('the Redis Cluster port keeps a script to its hash slot', async () => {
-    const socket = await RedisSocket.open(cluster?.planOf('n1').redisCluster ?? '');
-    expect(await socket.ask('EVAL', "redis.call('GET', 'a') return redis.call('GET', 'b')", '0')).toMatch(
-      /^-CROSSSLOT /,
-    );
-    socket.close();
-  });
+  if (shape.mode === 'ecc') {
+    test('the Redis Cluster port keeps a script to its hash slot', async () => {
+      const socket = await RedisSocket.open(cluster?.planOf('n1').redisCluster ?? '');
+      expect(await socket.ask('EVAL', "redis.call('GET', 'a') return redis.call('GET', 'b')", '0')).toMatch(
+        /^-CROSSSLOT /,
+      );
+      socket.close();
+    });
+  }
 
   test('more than a transaction holds is done in order, and refused behind a WATCH before anything is done', async () => {
     const half = 'x'.repeat(600 * 1024);

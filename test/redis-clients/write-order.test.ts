@@ -117,23 +117,25 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     }
   });
 
-  test.runIf(shape.mode === 'raft').each([
-    ['INCR', 'leader'],
-    ['INCR', 'follower'],
-    ['HSET', 'leader'],
-    ['HSET', 'follower'],
-  ])('200 pipelined %s of one key take a few log entries at a %s', async (name, role) => {
-    const leader = await cluster.leader();
-    const client = await connect(role === 'leader' ? leader : await someFollower(cluster));
-    const proposals = async (): Promise<number> => {
-      const text = await (await fetch(`http://${cluster.planOf(leader).http}/metrics`)).text();
-      return Number(/^dcache_raft_proposals_total\{result="accepted"\} (\d+)/m.exec(text)?.[1]);
-    };
-    const key = `counted${rounds++}`;
-    const before = await proposals();
-    const commands = times(200, (i) => (name === 'INCR' ? [name, key] : [name, key, `${i}`, 'x']));
-    expect(await pipeline(client, commands)).toEqual(commands.map((_words, i) => `:${name === 'INCR' ? i + 1 : 1}`));
-    await until('the metric counts the entries', async () => (await proposals()) > before);
-    expect((await proposals()) - before).toBeLessThanOrEqual(5);
-  });
+  if (shape.mode === 'raft') {
+    test.each([
+      ['INCR', 'leader'],
+      ['INCR', 'follower'],
+      ['HSET', 'leader'],
+      ['HSET', 'follower'],
+    ])('200 pipelined %s of one key take a few log entries at a %s', async (name, role) => {
+      const leader = await cluster.leader();
+      const client = await connect(role === 'leader' ? leader : await someFollower(cluster));
+      const proposals = async (): Promise<number> => {
+        const text = await (await fetch(`http://${cluster.planOf(leader).http}/metrics`)).text();
+        return Number(/^dcache_raft_proposals_total\{result="accepted"\} (\d+)/m.exec(text)?.[1]);
+      };
+      const key = `counted${rounds++}`;
+      const before = await proposals();
+      const commands = times(200, (i) => (name === 'INCR' ? [name, key] : [name, key, `${i}`, 'x']));
+      expect(await pipeline(client, commands)).toEqual(commands.map((_words, i) => `:${name === 'INCR' ? i + 1 : 1}`));
+      await until('the metric counts the entries', async () => (await proposals()) > before);
+      expect((await proposals()) - before).toBeLessThanOrEqual(5);
+    });
+  }
 });

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { defaultNode } from '../../src/cluster/default-layout.js';
 import { takeDefaultPorts } from '../process/default-places.js';
 import { Child } from '../support/child.js';
+import { NEEDS_LINUX, needs } from '../support/requirements.js';
 import { until } from '../support/until.js';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -41,7 +42,7 @@ async function answer(...args: string[]): Promise<string> {
 }
 
 // `npm run package` makes executables for Linux.
-test.skipIf(process.platform !== 'linux')('what was unpacked and is not whole any more is unpacked again', async () => {
+test('what was unpacked and is not whole any more is unpacked again', NEEDS_LINUX, async () => {
   const cache = join(folder, 'home/.cache/dcache');
   expect(await answer('--version')).toMatch(/^dcache\//);
   const [release = ''] = readdirSync(cache);
@@ -51,7 +52,7 @@ test.skipIf(process.platform !== 'linux')('what was unpacked and is not whole an
   expect(readdirSync(join(cache, release))).not.toContain('old');
 });
 
-test.skipIf(process.platform !== 'linux')('without a place to unpack it says which folders it has tried', async () => {
+test('without a place to unpack it says which folders it has tried', NEEDS_LINUX, async () => {
   const child = new Child('dcache', ['--version'], {
     program,
     cwd: join(folder, 'empty'),
@@ -62,34 +63,31 @@ test.skipIf(process.platform !== 'linux')('without a place to unpack it says whi
   expect(child.stderr).toContain('/dev/full/');
 });
 
-test.skipIf(process.platform !== 'linux')(
-  'a cluster of five bears a kill, serves Redis and its own clients, and stops',
-  async () => {
-    const cluster = call('cluster', 'start', '--nodes', String(NODES));
-    await cluster.says('The cluster is running.');
-    // The suggested command kills n1.
-    const { redisListen } = defaultNode(2);
-    const redis = new Redis(Number(redisListen.split(':')[1]));
-    expect(await redis.set('fruit', 'cherry')).toBe('OK');
-    const [, pid = ''] = /kill -9 (\d+)/.exec(cluster.stdout) ?? [];
-    process.kill(Number(pid), 'SIGKILL');
-    expect(await answer('kv', 'get', 'fruit')).toBe('cherry');
-    await until('the cluster misses a node', async () =>
-      (await answer('cluster', 'status')).includes('1 more node may fail'),
-    );
-    const findings = await answer('doctor', '--json');
-    expect(findings).toContain('"check": "reed-solomon"');
-    expect(findings).toContain('nodes return free memory to the operating system');
-    expect(await redis.get('fruit')).toBe('cherry');
-    redis.disconnect();
-    cluster.signal('SIGINT');
-    expect(await cluster.ended).toEqual({ exitCode: 0, signal: null });
-  },
-);
+test('a cluster of five bears a kill, serves Redis and its own clients, and stops', NEEDS_LINUX, async () => {
+  const cluster = call('cluster', 'start', '--nodes', String(NODES));
+  await cluster.says('The cluster is running.');
+  // The suggested command kills n1.
+  const { redisListen } = defaultNode(2);
+  const redis = new Redis(Number(redisListen.split(':')[1]));
+  expect(await redis.set('fruit', 'cherry')).toBe('OK');
+  const [, pid = ''] = /kill -9 (\d+)/.exec(cluster.stdout) ?? [];
+  process.kill(Number(pid), 'SIGKILL');
+  expect(await answer('kv', 'get', 'fruit')).toBe('cherry');
+  await until('the cluster misses a node', async () =>
+    (await answer('cluster', 'status')).includes('1 more node may fail'),
+  );
+  const findings = await answer('doctor', '--json');
+  expect(findings).toContain('"check": "reed-solomon"');
+  expect(findings).toContain('nodes return free memory to the operating system');
+  expect(await redis.get('fruit')).toBe('cherry');
+  redis.disconnect();
+  cluster.signal('SIGINT');
+  expect(await cluster.ended).toEqual({ exitCode: 0, signal: null });
+});
 
 const MAY_MOUNT = spawnSync('unshare', ['--mount', 'true']).status === 0;
 
-test.skipIf(!MAY_MOUNT)('a noexec mount is named as the cause, or passed over (takes root to try)', () => {
+test('a noexec mount is named as the cause, or passed over', needs('root, for a mount namespace', MAY_MOUNT), () => {
   const mount = join(folder, 'noexec');
   mkdirSync(mount);
   const onNoexec = (variable: string): SpawnSyncReturns<string> => {

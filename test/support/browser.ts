@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { needs } from './requirements.js';
 
-export const BROWSER = ['chromium', 'google-chrome', 'chrome'].find(
-  (name) => spawnSync(name, ['--version'], { timeout: 10_000 }).status === 0,
-);
+const BROWSER = ['chromium', 'google-chrome', 'chrome'].find((name) => spawnSync(name, ['--version']).status === 0);
+export const NEEDS_BROWSER = needs('Chromium', BROWSER !== undefined);
 
 /** Without these, Chromium contacts its vendor's servers at every start. */
 const OFFLINE = [

@@ -3,8 +3,6 @@ import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-export const CAN_HANG_DISKS = process.platform === 'linux';
-
 export class HangingDisks {
   private readonly folder: string;
 

@@ -6,8 +6,6 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
-export const CAN_SET_CLOCKS = process.platform === 'linux';
-
 export class NodeClocks {
   private readonly folder: string;
 

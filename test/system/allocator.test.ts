@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { SLAB_BYTES } from '../../src/store/segments/slab-pool.js';
 import { Allocator, loadAllocator } from '../../src/system/allocator.js';
+import { NEEDS_LINUX } from '../support/requirements.js';
 
 const PAGE = 16_384;
 
@@ -41,7 +42,7 @@ describe('advice to the kernel', () => {
 });
 
 // Only Linux guarantees that released pages read as zeros.
-test.runIf(process.platform === 'linux')('the kernel drops the released pages of a slab, and no others', () => {
+test('the kernel drops the released pages of a slab, and no others', NEEDS_LINUX, () => {
   const { allocator, problem } = loadAllocator();
   expect(problem).toBeUndefined();
   const slab = new SharedArrayBuffer(SLAB_BYTES);

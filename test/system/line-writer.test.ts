@@ -1,9 +1,10 @@
 import { execFileSync } from 'node:child_process';
-import { closeSync, constants, existsSync, mkdtempSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
+import { closeSync, constants, mkdtempSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { LineWriter } from '../../src/system/line-writer.js';
+import { NEEDS_DEV_FULL } from '../support/requirements.js';
 
 let folder: string;
 const open: number[] = [];
@@ -90,7 +91,7 @@ describe('a reader that hangs', () => {
 });
 
 // Only Linux has a file that is always full.
-describe.skipIf(!existsSync('/dev/full'))('a disk that is full', () => {
+describe('a disk that is full', NEEDS_DEV_FULL, () => {
   test('costs lines but stops neither the writer nor flushSync', async () => {
     const writer = new LineWriter(opened('/dev/full', 'w'));
     writer.write('a\n');

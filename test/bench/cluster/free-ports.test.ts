@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { freePorts, isFree } from '../../../src/bench/cluster/free-ports.js';
+import { NEEDS_LINUX } from '../../support/requirements.js';
 
 test('ports are free, and no two are the same', async () => {
   const ports = await freePorts(50);
@@ -10,7 +11,7 @@ test('ports are free, and no two are the same', async () => {
 });
 
 // Elsewhere there are no abstract sockets, and ports are only unlikely to meet.
-test.skipIf(process.platform !== 'linux')('a port is claimed: another process cannot claim it as well', async () => {
+test('a port is claimed: another process cannot claim it as well', NEEDS_LINUX, async () => {
   const [port = 0] = await freePorts(1);
   const program = `require('node:net').createServer().once('error', (error) => console.log(error.code)).listen('\\0dcache-port-${port}', () => process.exit())`;
   expect(execFileSync(process.execPath, ['-e', program], { encoding: 'utf8' })).toBe('EADDRINUSE\n');

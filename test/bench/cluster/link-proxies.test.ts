@@ -4,6 +4,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { freePorts } from '../../../src/bench/cluster/free-ports.js';
 import { LinkProxies } from '../../../src/bench/cluster/link-proxies.js';
+import { NEEDS_LINUX } from '../../support/requirements.js';
 import { until } from '../../support/until.js';
 
 const HELD = { type: 'held' } as const;
@@ -37,7 +38,7 @@ let one: End;
 let two: End;
 
 // Skipped elsewhere: a proxy reads in /proc whose a connection is, and Linux alone has all of 127.0.0.0/8.
-describe.runIf(process.platform === 'linux')('a link', () => {
+describe('a link', NEEDS_LINUX, () => {
   beforeEach(async () => {
     const [clientPort = 0, controlPort = 0, dataPort = 0] = await freePorts(3);
     port = dataPort;

@@ -8,10 +8,8 @@ import { join } from 'node:path';
 import { inflateSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { renderPage } from '../../../src/bench/report/page/page.js';
-import { BROWSER, browse } from '../../support/browser.js';
+import { NEEDS_BROWSER, browse } from '../../support/browser.js';
 import { sampleRun } from './sample-reports.js';
-
-if (BROWSER === undefined) process.stderr.write('screenshots.test.ts: no Chromium here, so nobody looks at the page\n');
 
 const SCREENS = [
   { name: 'wide and light', size: '1280,1500', dark: false, bar: '0072b2', ground: 'ffffff' },
@@ -19,7 +17,7 @@ const SCREENS = [
 ];
 
 // Skipped without a Chromium, which is no package of this project.
-describe.skipIf(BROWSER === undefined)('the page in a browser', () => {
+describe('the page in a browser', NEEDS_BROWSER, () => {
   it.each(SCREENS)('has drawn its plots: $name', { timeout: 60_000 }, async ({ size, dark, bar, ground }) => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));
     try {

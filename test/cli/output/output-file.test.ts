@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { checkOutput, OutputFile, replaceFiles } from '../../../src/cli/output/output-file.js';
 import { DCACHE } from '../../support/process-cluster.js';
+import { NEEDS_DEV_FULL } from '../../support/requirements.js';
 
 const IS_ROOT = process.getuid?.() === 0;
 const MODULE = pathToFileURL(join(import.meta.dirname, '../../../dist/cli/output/output-file.js')).href;
@@ -106,7 +107,7 @@ describe('an output file', () => {
   });
 
   // Only Linux has a device that is always full.
-  test.runIf(fs.existsSync('/dev/full'))('that does not fit on the disk is reported as such', () => {
+  test('that does not fit on the disk is reported as such', NEEDS_DEV_FULL, () => {
     const write = (): void => replaceFiles({ path: '/dev/full', content: '{}' });
     expect(write).toThrow(/\/dev\/full cannot be written: ENOSPC.*free some disk space or choose another file/);
     expect(write).toThrow(expect.objectContaining({ code: 'DISK_FULL' }) as Error);

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } fro
 import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { withClient } from '../../../src/cli/base-command.js';
 import { RecordWriter } from '../../../src/cli/records/record-writer.js';
-import { NEWER_SERVERS } from '../../redis-clients/newer-servers.js';
+import { NEWER_SERVERS, needsServer } from '../../redis-clients/newer-servers.js';
 import { ENTRIES, rdbOf } from '../../redis/dump/rdb-samples.js';
 import { commandHere, type CommandResult } from '../../support/command-here.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
@@ -95,7 +95,7 @@ const redis7 = spawnSync('redis-server', ['--version']).status === 0 ? 'redis-se
 
 for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
   // The newer servers are installed by .ci/run.
-  test.skipIf(program === undefined)(`the RDB file and the AOF of ${name} are restored`, async () => {
+  test(`the RDB file and the AOF of ${name} are restored`, needsServer(program), async () => {
     const flags = ['--appendonly', 'yes', '--appendfsync', 'always', '--aof-timestamp-enabled', 'yes'];
     const server = await startRedisServers(0, new AbortController().signal, undefined, flags, program);
     const source = new Redis(`redis://127.0.0.1:${server.ports[0]}`);
@@ -130,37 +130,34 @@ for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
   });
 
   // The server may not be installed.
-  test.skipIf(program === undefined)(
-    `stream values whose encoding depends on the server go to ${name} and back`,
-    async () => {
-      const flags = ['--enable-debug-command', 'yes'];
-      const server = await startRedisServers(0, new AbortController().signal, undefined, flags, program);
-      const url = `redis://127.0.0.1:${server.ports[0]}`;
-      const other = new Redis(url, { retryStrategy: () => null });
-      onTestFinished(async () => {
-        other.disconnect();
-        await server.stop();
-      });
-      const content = ['f'.repeat(16_378), 'v'.repeat(2_097_146), 'next', 'w'.repeat(16_378)];
-      const isIntact = async (redis: Redis): Promise<boolean> =>
-        String(await redis.xrevrange('s', '+', '-')) === String(['1-1', content]);
-      await target.xadd('s', '1-1', ...content);
-      await expectExit(0, ['migrate', '--to', url]);
-      expect([await isIntact(other), await other.dbsize()]).toEqual([true, 1]);
+  test(`stream values whose encoding depends on the server go to ${name} and back`, needsServer(program), async () => {
+    const flags = ['--enable-debug-command', 'yes'];
+    const server = await startRedisServers(0, new AbortController().signal, undefined, flags, program);
+    const url = `redis://127.0.0.1:${server.ports[0]}`;
+    const other = new Redis(url, { retryStrategy: () => null });
+    onTestFinished(async () => {
+      other.disconnect();
+      await server.stop();
+    });
+    const content = ['f'.repeat(16_378), 'v'.repeat(2_097_146), 'next', 'w'.repeat(16_378)];
+    const isIntact = async (redis: Redis): Promise<boolean> =>
+      String(await redis.xrevrange('s', '+', '-')) === String(['1-1', content]);
+    await target.xadd('s', '1-1', ...content);
+    await expectExit(0, ['migrate', '--to', url]);
+    expect([await isIntact(other), await other.dbsize()]).toEqual([true, 1]);
 
-      await other.save();
-      const [, directory = ''] = (await other.call('config', 'get', 'dir')) as string[];
-      const file = join(directory, 'dump.rdb');
-      await expectExit(0, ['restore', file, '--replace']);
-      expect(await isIntact(target)).toBe(true);
+    await other.save();
+    const [, directory = ''] = (await other.call('config', 'get', 'dir')) as string[];
+    const file = join(directory, 'dump.rdb');
+    await expectExit(0, ['restore', file, '--replace']);
+    expect(await isIntact(target)).toBe(true);
 
-      const format = { redis8: 'redis8.8', valkey: 'valkey9.1' }[name] ?? 'redis7';
-      const output = await expectExit(0, ['backup', file, '--rdb-format', format]);
-      expect(output.includes('s: it is saved, but crashes')).toBe(format === 'redis7');
-      await other.call('debug', 'reload', 'nosave');
-      expect(await isIntact(other)).toBe(true);
-    },
-  );
+    const format = { redis8: 'redis8.8', valkey: 'valkey9.1' }[name] ?? 'redis7';
+    const output = await expectExit(0, ['backup', file, '--rdb-format', format]);
+    expect(output.includes('s: it is saved, but crashes')).toBe(format === 'redis7');
+    await other.call('debug', 'reload', 'nosave');
+    expect(await isIntact(other)).toBe(true);
+  });
 }
 
 test('existing keys need a flag, and survive a damaged file', async () => {

@@ -11,6 +11,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { claimFolder } from '../../../src/disk/lmdb/folder-lock.js';
 import { openRaftLog } from '../../../src/disk/lmdb/open-log.js';
 import { requireBuild } from '../../support/dist.js';
+import { NEEDS_LINUX } from '../../support/requirements.js';
 
 let folder: string;
 
@@ -100,20 +101,17 @@ test('two claims of one process are told apart', async () => {
 });
 
 // Elsewhere threads have no ids that others can look up.
-test.runIf(process.platform === 'linux')(
-  'what another thread of this process holds is refused until that thread is dead',
-  async () => {
-    requireBuild();
-    const module = new URL('../../../dist/disk/lmdb/folder-lock.js', import.meta.url).href;
-    const source = `import('${module}').then(({ claimFolder }) => claimFolder(${JSON.stringify(folder)}))
+test('what another thread of this process holds is refused until that thread is dead', NEEDS_LINUX, async () => {
+  requireBuild();
+  const module = new URL('../../../dist/disk/lmdb/folder-lock.js', import.meta.url).href;
+  const source = `import('${module}').then(({ claimFolder }) => claimFolder(${JSON.stringify(folder)}))
       .then(() => require('node:worker_threads').parentPort.on('message', () => {}).postMessage('holds'))`;
-    const other = new Worker(source, { eval: true });
-    expect(await once(other, 'message')).toEqual(['holds']);
-    await expect(claimFolder(folder)).rejects.toMatchObject({
-      message: expect.stringContaining('already open in this process') as string,
-    });
-    await other.terminate();
-    (await claimFolder(folder))();
-    expect(readdirSync(folder)).toEqual([]);
-  },
-);
+  const other = new Worker(source, { eval: true });
+  expect(await once(other, 'message')).toEqual(['holds']);
+  await expect(claimFolder(folder)).rejects.toMatchObject({
+    message: expect.stringContaining('already open in this process') as string,
+  });
+  await other.terminate();
+  (await claimFolder(folder))();
+  expect(readdirSync(folder)).toEqual([]);
+});

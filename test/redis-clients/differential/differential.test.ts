@@ -2,7 +2,7 @@
  * Sends the same seeded pipelines to a real Redis and to clusters of both modes, and compares every reply and the final contents. It fails
  * if redis-server is not installed. DIFFERENTIAL_SEEDS=A..B chooses other seeds.
  */
-import { NEWER_SERVERS } from '../newer-servers.js';
+import { NEWER_SERVERS, needsServer } from '../newer-servers.js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
@@ -45,7 +45,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     ['valkey', 'hash'],
     ['redis8', 'stream'],
   ] as const) {
-    test.skipIf(NEWER_SERVERS[server] === undefined)(`newer commands get the replies of ${server}`, async () => {
+    test(`newer commands get the replies of ${server}`, needsServer(NEWER_SERVERS[server]), async () => {
       const newer = await startRedisServers(0, new AbortController().signal, undefined, [], NEWER_SERVERS[server]);
       try {
         for (const seed of SEEDS.filter((each) => each % 4 === 0))

@@ -3,7 +3,7 @@
  * clusters of both modes. It compares the reply, the keyspace events and the resulting contents, and fails if
  * redis-server is not installed. MATRIX_ROWS=REGEXP selects rows.
  */
-import { NEWER_SERVERS, newerServerFor } from '../newer-servers.js';
+import { NEWER_SERVERS, needsServer, newerServerFor } from '../newer-servers.js';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
@@ -17,9 +17,8 @@ function programFor(text: string): string | undefined {
   return newer === undefined ? 'redis-server' : NEWER_SERVERS[newer];
 }
 
-const SELECTED = MATRIX.filter(
-  ({ text }) => new RegExp(process.env.MATRIX_ROWS ?? '').test(text) && programFor(text) !== undefined,
-);
+const REQUESTED = MATRIX.filter(({ text }) => new RegExp(process.env.MATRIX_ROWS ?? '').test(text));
+const SELECTED = REQUESTED.filter(({ text }) => programFor(text) !== undefined);
 const SERVER_VERSION = redisVersion();
 
 type Observations = ReadonlyMap<Row, readonly Observation[]>;
@@ -80,6 +79,12 @@ describe('beside a real Redis', () => {
       for (const [row, observations] of observed) reference.set(row, observations);
     }
   });
+
+  for (const [server, program] of Object.entries(NEWER_SERVERS)) {
+    test(`the rows that need ${server} are compared`, needsServer(program), () => {
+      expect(REQUESTED.filter((row) => newerServerFor(row.text) === server && !reference.has(row))).toEqual([]);
+    });
+  }
 
   describe.each(SHAPES)('in %s', (_, shape) => {
     const applicable = KNOWN_DIFFERENCES.filter(
