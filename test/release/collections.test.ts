@@ -8,12 +8,12 @@ import { SHAPES } from '../redis-clients/redis-cluster.js';
 import { type Decoded, lastReply, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { type ReleaseScene, withRelease } from './release-scene.js';
-import { isAtLeast, RELEASES } from './releases.js';
+import { isAtLeast, type Release, RELEASES } from './releases.js';
 
 /** In ecc mode these have different primaries. */
 const STREAMS = ['a', 'b', 'c', 'd'];
 const ENTRIES_PER_READ = 60;
-/** An upgraded node refuses it while any other node is older. */
+/** An upgraded node refuses it while any other node is older than release 0.4.0. */
 const NEW_COMMAND = 'HSETEX expiring EX 3600 FIELDS 1 f v';
 
 /** Returns the last reply. The commands are not pipelined, because release 0.3.0 may reorder them. */
@@ -96,7 +96,7 @@ async function killDuringConversion(scene: ReleaseScene, collections: Collection
   await scene.untilWhole();
 }
 
-async function upgrade(scene: ReleaseScene): Promise<void> {
+async function upgrade(scene: ReleaseScene, old: Release): Promise<void> {
   await scene.startAll();
   await scene.untilWhole();
   const collections = new Collections();
@@ -122,7 +122,11 @@ async function upgrade(scene: ReleaseScene): Promise<void> {
   for (const id of scene.founders) {
     await consume();
     await collections.change(scene);
-    if (id === 'n2') expect(await ask(scene, 'n1', NEW_COMMAND)).toContain('HSETEX commands');
+    if (id === 'n2') {
+      const reply = await ask(scene, 'n1', NEW_COMMAND);
+      if (isAtLeast(old, '0.4.0')) expect(reply).toBe(1);
+      else expect(reply).toContain('HSETEX commands');
+    }
     await scene.replace(id, 'this build');
     await scene.untilWhole();
   }
@@ -153,5 +157,5 @@ async function upgrade(scene: ReleaseScene): Promise<void> {
 }
 
 describe.each(RELEASES.filter((old) => isAtLeast(old, '0.3.0')))('from $release', (old) => {
-  test.each(SHAPES)('in %s', (_, shape) => withRelease(old, shape, upgrade));
+  test.each(SHAPES)('in %s', (_, shape) => withRelease(old, shape, (scene) => upgrade(scene, old)));
 });

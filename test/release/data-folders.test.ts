@@ -203,9 +203,9 @@ describe.each(RELEASES.filter((release) => isAtLeast(release, '0.3.0')))('of $re
       for (const id of scene.founders) scene.choose(id, 'this build');
       await Promise.all(scene.founders.map((id) => scene.start(id, flags)));
       await scene.untilReady(...scene.founders);
-      // This build adds a readable form to the fields that the release wrote for a stream.
+      // This build adds a readable form to the fields that release 0.3.0 wrote for a stream.
       const streamJson: unknown = expect.objectContaining({ entries: [{ id: '1-1', fields: ['a', 'b'] }] });
-      const entries = new Map(then.entries).set('stream', { ...then.entries.get('stream'), streamJson });
+      const entries = new Map(then.entries).set('stream', { streamJson, ...then.entries.get('stream') });
       expectSame(await dump(scene), { ...then, entries });
       expect(await send(scene, reads)).toEqual(collections);
 

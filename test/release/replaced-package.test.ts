@@ -11,7 +11,7 @@ import { Load } from '../process/load/load.js';
 import type { Child } from '../support/child.js';
 import { Installation, packedFiles } from './installation.js';
 import { withRelease, type ReleaseScene } from './release-scene.js';
-import { RELEASES } from './releases.js';
+import { isAtLeast, RELEASES } from './releases.js';
 
 // Beside a cluster under load, this would take several times as long.
 beforeAll(() => packedFiles());
@@ -35,8 +35,10 @@ async function startInstalled(
   return { installed, cluster };
 }
 
-// Earlier ones are upgraded in rolling-upgrade.test.ts.
-test.each(RELEASES.slice(-1))('from $release: npm install, then cluster restart, under load', async (old) => {
+/** The rolling upgrade tests cover the earlier ones. */
+const REPLACED = RELEASES.filter((old) => isAtLeast(old, '0.3.0'));
+
+test.each(REPLACED)('from $release: npm install, then cluster restart, under load', async (old) => {
   await withRelease(old, RS_3_2, async (scene) => {
     const { installed, cluster } = await startInstalled(scene, old.folder);
     const load = new Load(scene.client());
@@ -52,6 +54,8 @@ test.each(RELEASES.slice(-1))('from $release: npm install, then cluster restart,
     await scene.until('the cluster version rises', async () => {
       return (await scene.status('n1'))?.clusterVersion === NEWEST_CLUSTER_VERSION;
     });
+    // The cluster version proves nothing if the release already had the newest one.
+    expect((await scene.untilServing()).nodes.map(({ version }) => version)).not.toContain(old.release);
     cluster.signal('SIGINT');
     expect(await cluster.ended).toEqual({ exitCode: 0, signal: null });
   });
