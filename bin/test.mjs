@@ -2,22 +2,27 @@
  * `npm test` runs the build and the static checks, two at a time, and then the tests. It stops at the first failure,
  * and its last lines report what failed and how to rerun only that.
  *
- *     npm test                                  what has to hold at every change, in less than five minutes on two processors
- *     npm test -- --all                         every file, seed and scene, and this build beside earlier releases: what CI runs
- *     npm test -- --only lint,types             some steps
- *     npm test -- --only tests test/raft        some tests, with all their seeds; what follows goes to vitest
+ *     npm test                              the short run, for every change
+ *     npm test -- --gate [--share N]        what CI runs: the essential long tests too, and a share of the others
+ *     npm test -- --all [--shard I/N]       every file and seed, or one of N parts of about equal duration
+ *     npm test -- --all --record            also updates test/durations.json
+ *     npm test -- --only lint,types         some steps
+ *     npm test -- --only tests test/raft    some tests, with all their seeds; further arguments go to Vitest
  */
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
+import { SHARES } from '../test/suites.mjs';
 import { lintProto } from './generate/grpc.mjs';
 import { requireSupportedNode } from './node-version.mjs';
-import { releaseTests } from './test-release.mjs';
 import { COMPILER, ensureBuild } from './tooling/build.mjs';
 import { changedFiles } from './tooling/changed-files.mjs';
 import { ensureDependencies } from './tooling/dependencies.mjs';
 import { ROOT } from './tooling/files.mjs';
 import { ToolError, installedTool, runCaptured, runMain, say } from './tooling/run.mjs';
-import { runTests } from './tooling/vitest.mjs';
+import { parseTestOptions } from './tooling/test-options.mjs';
+import { isReleaseTest, planGate, planShard, recordDurations, shareOfCommit } from './tooling/test-plan.mjs';
+import { summarize } from './tooling/test-report.mjs';
+import { VitestRuns } from './tooling/vitest.mjs';
 
 /** A check that is silent when it passes and shows what its tool printed when it does not. */
 async function check(...tool) {
@@ -47,7 +52,7 @@ async function checkFiles(all, { tool, settings, takes, forCopy }) {
   if (isAll || changed.includes('bin/dcache')) await check(...tool, forCopy, copyOfProgram());
   const files = isAll ? ['.'] : changed.filter((file) => takes.test(file));
   if (files.length > 0) await check(...tool, '--no-error-on-unmatched-pattern', ...files);
-  return isAll ? 'all files' : `${files.length} files that differ from origin/main; --all looks at the others`;
+  return isAll ? 'all files' : `${files.length} files that differ from origin/main; --gate checks all`;
 }
 
 /** The slow ones come first so that the two lanes end together. Each may return what there is to say of it. */
@@ -69,6 +74,7 @@ const STATIC_STEPS = {
     await build();
     const { exitCode, output } = await runCaptured([process.execPath, 'bin/generate.mjs', '--check']);
     if (exitCode !== 0) throw new ToolError(output.trim());
+    return /^skipped .*/m.exec(output)?.[0];
   },
   architecture: () =>
     check('dependency-cruiser/bin/dependency-cruise.mjs', 'src', '--config', '.dependency-cruiser.cjs'),
@@ -122,32 +128,60 @@ async function runInLanes(steps) {
   if (first) throw new ToolError(failures.map((failure) => `\n${failure.message}`).join('\n'), first.exitCode);
 }
 
-function parse(args) {
-  const rest = args.filter((arg) => arg !== '--all');
-  const all = rest.length < args.length;
-  const at = rest.indexOf('--only');
-  const usual = ALL_STEPS.filter((name) => all || name !== 'releases');
-  if (at === -1) return { all, chosen: usual, vitestArgs: rest };
-  const chosen = (rest[at + 1] ?? '').split(',');
-  const unknown = chosen.find((name) => !ALL_STEPS.includes(name));
-  if (unknown !== undefined) {
-    throw new ToolError(`--only takes steps separated by commas: ${ALL_STEPS.join(', ')}. "${unknown}" is none.`, 2);
-  }
-  return { all, chosen, vitestArgs: [...rest.slice(0, at), ...rest.slice(at + 2)] };
+async function shareOfHead() {
+  const { exitCode, output } = await runCaptured(['git', 'rev-parse', 'HEAD']);
+  if (exitCode !== 0) throw new ToolError(`The commit is unknown, so give --share a number from 1 to ${SHARES}.`, 2);
+  return shareOfCommit(output);
+}
+
+/**
+ * Returns the files to run, unless Vitest chooses them, and the variables of test/support/effort.ts.
+ * @param {import('./tooling/test-options.mjs').TestOptions} options
+ * @returns {Promise<{ files?: string[], env: Record<string, string>, description?: string }>}
+ */
+async function planRun({ run, share, shard, vitestArgs }) {
+  const env = run !== 'short' || vitestArgs.length > 0 ? { TEST_ALL: '1' } : {};
+  if (shard.count > 1) return { files: planShard(shard), env, description: `Shard ${shard.index} of ${shard.count}.` };
+  if (run !== 'gate') return { env };
+  share ??= await shareOfHead();
+  const { fixed, rotating } = planGate(share);
+  const heading = `The gate has share ${share} of ${SHARES} (npm test -- --gate --share ${share}), which adds:`;
+  const seeds = `simulator seeds ${share}, ${share + SHARES}, ${share + 2 * SHARES}, ...`;
+  return {
+    files: [...fixed, ...rotating],
+    env: { ...env, TEST_SHARE: String(share) },
+    description: [heading, ...rotating, seeds].join('\n  '),
+  };
 }
 
 await runMain(async (args) => {
-  const { all, chosen, vitestArgs } = parse(args);
+  const options = parseTestOptions(args, ALL_STEPS);
+  const { run, shard, steps, vitestArgs } = options;
   const startedAt = performance.now();
   requireSupportedNode();
   await ensureDependencies();
-  if (chosen.includes('tests') && vitestArgs.length === 0) {
-    say(`Checks, then tests: about ${all ? '70' : '5'} minutes on two processors.`);
+  const { files, env, description } = await planRun(options);
+  Object.assign(process.env, env);
+  if (description !== undefined) say(description);
+
+  // The static checks belong to the last shard, because the first has the longest file.
+  const isChosen = ([name]) => name === 'build' || (steps.includes(name) && shard.index === shard.count);
+  const checks = Object.entries(STATIC_STEPS).filter(isChosen);
+  await runInLanes(checks.map(([name, step]) => [name, () => step(run !== 'short')]));
+
+  const vitest = new VitestRuns();
+  const [tests, releases] = [false, true].map((kind) => files?.filter((file) => isReleaseTest(file) === kind));
+  try {
+    if (steps.includes('tests') && tests?.length !== 0) {
+      await runStep('tests', () => vitest.runTests(tests ?? vitestArgs));
+    }
+    if (steps.includes('releases') && releases?.length !== 0) {
+      await runStep('releases', () => vitest.runReleaseTests(releases ?? vitestArgs));
+    }
+  } finally {
+    if (description !== undefined) say(`\n${description}`);
+    if (vitest.results.length > 0) say(`\n${summarize(vitest.results)}`);
   }
-  const steps = Object.entries(STATIC_STEPS).filter(([name]) => name === 'build' || chosen.includes(name));
-  await runInLanes(steps.map(([name, step]) => [name, () => step(all)]));
-  // Whoever names tests wants the whole of them.
-  if (chosen.includes('tests')) await runStep('tests', () => runTests(all || vitestArgs.length > 0, vitestArgs));
-  if (chosen.includes('releases')) await runStep('releases', () => releaseTests(vitestArgs));
+  if (options.record) recordDurations(Object.fromEntries(vitest.results.map((each) => [each.file, each.seconds])));
   say(`\nAll is well.${seconds(startedAt)}`);
 });

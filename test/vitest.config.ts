@@ -1,25 +1,8 @@
 import { defineConfig } from 'vitest/config';
+import { allFiles, isLong } from '../bin/tooling/test-plan.mjs';
 import { BUILT_FILES, compiledSources } from './support/compiled-sources.js';
 import { TRIES_ALL } from './support/effort.js';
 import { LongestFirst } from './support/longest-first.js';
-
-/** Only `npm test -- --all` runs these: most tests with clusters of processes, large data or hundreds of simulated runs. */
-const LONG = [
-  'test/process/!(ecc-serving|failover).test.ts',
-  'test/{kv-conformance,nemesis}/{ecc,raft,redis,redis-long}.test.ts',
-  'test/redis-clients/{bad-input,cluster-clients,cluster-state,consumers,cross-partition,databases,failover,large-commands,large-strings,load,lua-of-redis,migrate,replies,sentinel-clients,transactions,write-order}.test.ts',
-  'test/redis-clients/differential/differential.test.ts',
-  'test/redis-clients/matrix/matrix.test.ts',
-  'test/redis/collections/{backlog,large-collections,large-elements}.test.ts',
-  'test/simulator/{directed/scenarios,many-seeds,minimize/minimize}.test.ts',
-  'test/docs/{client-failover,code-blocks}.test.ts',
-  'test/deploy/recipes.test.ts',
-  'test/cli/restore/restore.test.ts',
-  'test/bench/report/screenshots.test.ts',
-  'test/bin/developer-programs.test.ts',
-  'test/replication/{transfer,write}-deaths.test.ts',
-  'test/actors/ecc/memory-{cap,reclaim}.test.ts',
-];
 
 export default defineConfig({
   plugins: [compiledSources],
@@ -32,7 +15,7 @@ export default defineConfig({
     setupFiles: ['test/support/equal-bytes.ts', 'test/support/failure-logs.ts'],
     include: ['test/**/*.test.ts'],
     // test/release/vitest.config.ts has these.
-    exclude: ['test/release/**', ...(TRIES_ALL ? [] : LONG)],
+    exclude: ['test/release/**', ...(TRIES_ALL ? [] : allFiles().filter(isLong))],
     // For what hangs: a busy machine may take ten times as long as a quiet one.
     testTimeout: 600_000,
     hookTimeout: 600_000,

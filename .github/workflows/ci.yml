@@ -9,97 +9,15 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: true
 jobs:
-  static:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
-        with:
-          node-version: '24'
-          cache: npm
-      - run: npm ci
-      - uses: azure/setup-helm@v4
-        with:
-          version: v4.2.0
-      - run: npm test -- --all --only lint,types,generated,architecture,format,proto
-        env:
-          HELM: helm
-  tests:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
+  gate:
     strategy:
       fail-fast: false
       matrix:
         node: ['20', '22', '24', '26']
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
-        with:
-          node-version: ${{ matrix.node }}
-          cache: npm
-      - run: npm ci
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends redis-server
-      - uses: actions/checkout@v5
-        with:
-          repository: etcd-io/raft
-          ref: cdfbeed3149e6dd1c7881853d8ed5993ffcd6be2
-          path: etcd-raft
-      - name: Provide the scripts of etcd's conformance tests
-        run: |
-          mv etcd-raft/testdata "$RUNNER_TEMP/raft-interaction"
-          mv etcd-raft/quorum/testdata "$RUNNER_TEMP/raft-quorum"
-          rm -rf etcd-raft
-      - run: npm test -- --all --only tests --exclude 'test/simulator/**'
-        env:
-          DCACHE_RAFT_TESTDATA: ${{ runner.temp }}
-  simulator:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        node: ['20', '22', '24', '26']
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
-        with:
-          node-version: ${{ matrix.node }}
-          cache: npm
-      - run: npm ci
-      - run: npm test -- --all --only tests test/simulator/
-  mutants:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 240
-    strategy:
-      fail-fast: false
-      matrix:
-        mode: [directed, raft, scripts, ecc, group, near, transactions]
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
-        with:
-          node-version: '20'
-          cache: npm
-      - run: npm ci
-      - run: npm run mutants -- --mode ${{ matrix.mode }}
-  releases:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        node: ['20', '22', '24', '26']
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # Earlier releases are built from their commits.
-      - uses: actions/setup-node@v5
-        with:
-          node-version: ${{ matrix.node }}
-          cache: npm
-      - run: npm ci
-      - run: npm run test:release
+    uses: ./.github/workflows/tests.yml
+    with:
+      node: ${{ matrix.node }}
+      options: --gate
   image:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -9,28 +9,23 @@ defaults:
   run:
     shell: bash
 jobs:
-  check:
+  version:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 5
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
           node-version: '24'
-      - uses: azure/setup-helm@v4
-        with:
-          version: v4.2.0
       - name: Compare the tag with package.json and the changelog
         run: |
           set -x
           version=$(node -p 'require("./package.json").version')
           test "$GITHUB_REF_NAME" = "v$version"
           grep -F "## [$version]" CHANGELOG.md
-      - run: npm ci
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends redis-server
-      - run: npm test
-        env:
-          HELM: helm
+  check:
+    needs: version
+    uses: ./.github/workflows/nightly.yml
   package:
     needs: check
     runs-on: ubuntu-24.04

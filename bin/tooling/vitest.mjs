@@ -1,51 +1,67 @@
-/** Runs tests, and prints how to rerun the failed ones on their own. */
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
-import { ROOT } from './files.mjs';
-import { ToolError, installedTool, runAttached } from './run.mjs';
+/** Runs Vitest, and collects the results of all its runs for one summary. */
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { listReleases, prepareRelease } from './releases.mjs';
+import { ToolError, installedTool, runAttached, runCaptured } from './run.mjs';
+import { allFiles, isReleaseTest } from './test-plan.mjs';
+import { rerunCommands, unexplainedSkips } from './test-report.mjs';
 
-const RESULTS = join(ROOT, 'node_modules/.cache/tests.json');
-const MOST_NAMED = 20;
+const MAX_LISTED = 20;
+const REPORTERS = ['--reporter=default', '--reporter=./bin/tooling/results-reporter.mjs'];
 
-const quoted = (text) => `'${text.replaceAll("'", `'\\''`)}'`;
-/** vitest takes a pattern: what means something in one stands for itself. */
-const pattern = (title) => title.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
-
-/** A command for each test that failed, or for the file where none of it came to run. */
-function failedAlone(command) {
-  const { testResults } = JSON.parse(readFileSync(RESULTS, 'utf8'));
-  const failed = testResults.filter(({ status }) => status === 'failed');
-  return failed.flatMap(({ name, assertionResults }) => {
-    const file = `${command} ${relative(ROOT, name)}`;
-    const titles = assertionResults.filter(({ status }) => status === 'failed').map(({ fullName }) => fullName);
-    return titles.length === 0 ? [file] : titles.map((title) => `${file} -t ${quoted(pattern(title))}`);
-  });
+/** @param {string} heading @param {string[]} lines */
+function listed(heading, lines) {
+  const more = lines.length > MAX_LISTED ? [`... and ${lines.length - MAX_LISTED} more`] : [];
+  return [heading, ...lines.slice(0, MAX_LISTED), ...more].join('\n  ');
 }
 
-/**
- * @param config of vitest, from the top of the project @param all every seed and scene (test/support/effort.ts)
- * @param command runs the tests of a file that is named behind it
- */
-export async function runVitest({ config, all, command, args }) {
-  mkdirSync(dirname(RESULTS), { recursive: true });
-  rmSync(RESULTS, { force: true });
-  process.env.TEST_COMPILED = '1';
-  if (all) process.env.TEST_ALL = '1';
-  const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${RESULTS}`];
-  const exitCode = await runAttached(
-    installedTool('vitest/vitest.mjs', 'run', '--config', config, '--root', '.', ...reporters, ...args),
-  );
-  if (exitCode === 0) return;
-  let alone = [];
-  try {
-    alone = failedAlone(command);
-  } catch {
-    // It ended before it could tell, and has said why.
+/** Vitest reports the tests that a name or a line number leaves out as skipped. @param {string} arg */
+const selectsWithinFiles = (arg) => /^(-t|--testNamePattern|--test-name-pattern)|:\d+$/.test(arg);
+
+export class VitestRuns {
+  /** @type {import('./test-report.mjs').FileResult[]} */
+  results = [];
+
+  /** Runs tests of this build. @param {string[]} args */
+  runTests(args) {
+    return this.#run('test/vitest.config.ts', 'npm test -- --only tests', args);
   }
-  const more = alone.length > MOST_NAMED ? [`... and ${alone.length - MOST_NAMED} more`] : [];
-  throw new ToolError(['Failed, each to be run alone:', ...alone.slice(0, MOST_NAMED), ...more].join('\n  '), exitCode);
-}
 
-/** The tests of this build. */
-export const runTests = (all, args) =>
-  runVitest({ config: 'test/vitest.config.ts', all, command: 'npm test -- --only tests', args });
+  /** Runs tests of this build against earlier releases. @param {string[]} args */
+  async runReleaseTests(args) {
+    const { output } = await runCaptured(['git', 'rev-parse', '--is-shallow-repository']);
+    if (output.trim() === 'true' && process.env.DCACHE_RELEASES === undefined) {
+      const skipReason = 'needs the history (git fetch --unshallow) or DCACHE_RELEASES';
+      const tests = [{ name: 'all tests', state: 'skipped', skipReason }];
+      for (const file of allFiles().filter(isReleaseTest))
+        this.results.push({ file, failed: false, seconds: 0, tests });
+      return;
+    }
+    await Promise.all(listReleases().map(prepareRelease));
+    await this.#run('test/release/vitest.config.ts', 'npm run test:release --', args);
+  }
+
+  /** @param {string} config @param {string} command repeats a file that is named after it @param {string[]} args */
+  async #run(config, command, args) {
+    const directory = mkdtempSync(join(tmpdir(), 'dcache-results-'));
+    const resultsFile = join(directory, 'results.json');
+    Object.assign(process.env, { TEST_COMPILED: '1', TEST_RESULTS: resultsFile });
+    const exitCode = await runAttached(
+      installedTool('vitest/vitest.mjs', 'run', '--config', config, '--root', '.', ...REPORTERS, ...args),
+    );
+    const results = existsSync(resultsFile) ? JSON.parse(readFileSync(resultsFile, 'utf8')) : [];
+    rmSync(directory, { recursive: true });
+    this.results.push(...results);
+
+    if (exitCode !== 0) {
+      const commands = rerunCommands(results, command);
+      if (commands.length === 0) throw new ToolError('Vitest failed outside any test; see above.', exitCode);
+      throw new ToolError(listed('These tests failed. Each command repeats one:', commands), exitCode);
+    }
+    const unexplained = args.some(selectsWithinFiles) ? [] : unexplainedSkips(results);
+    if (unexplained.length > 0) {
+      throw new ToolError(listed('These skipped tests need a reason (test/support/requirements.ts):', unexplained));
+    }
+  }
+}

@@ -245,11 +245,11 @@ describe('the image', () => {
   it('is tried by the hosted checks, on every version of Node that is supported', () => {
     const { jobs } = parse(read('.github/workflows/ci.yml')) as {
       readonly jobs: {
-        readonly tests: { readonly strategy: { readonly matrix: { readonly node: readonly string[] } } };
+        readonly gate: { readonly strategy: { readonly matrix: { readonly node: readonly string[] } } };
         readonly image: { readonly steps: readonly { readonly run?: string }[] };
       };
     };
-    const tried = jobs.tests.strategy.matrix.node;
+    const tried = jobs.gate.strategy.matrix.node;
     expect(tried).toEqual(['20', '22', '24', '26']);
     expect(read('README.md')).toContain(`(${tried.join(', ').replace(/, (\d+)$/, ' and $1')} are tested)`);
     expect(jobs.image.steps.some(({ run = '' }) => run.includes('docker build -f deploy/Dockerfile'))).toBe(true);

@@ -1,17 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { TRIES_ALL } from '../support/effort.js';
-import { describeFailure } from './describe.js';
 import { run } from './run.js';
-
-/** The first of those that many-seeds.test.ts goes through. */
-const SEEDS = 12;
-
-test.skipIf(TRIES_ALL)(`a simulated cluster keeps its promises under ${SEEDS} seeds`, async () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const report = await run(seed, 'raft');
-    expect(report.verdict.type, describeFailure(report)).toBe('passed');
-  }
-});
 
 describe('a run', () => {
   test.each([3, 7, 30])('is the same again for the same seed: %i', async (seed) => {

@@ -1,0 +1,70 @@
+/** Decides which test files a run of `npm test` includes, from test/suites.mjs and the recorded durations. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { GATE, LONG, SHARES, SHORT } from '../../test/suites.mjs';
+import { ROOT, filesUnder } from './files.mjs';
+
+const DURATIONS_FILE = join(ROOT, 'test/durations.json');
+/** Shorter files are not recorded, so that a new unit test needs no entry. */
+const MIN_RECORDED_SECONDS = 3;
+const UNRECORDED_SECONDS = 0.5;
+
+/** @type {Record<string, number>} The seconds that each file takes in a full run on two cores. */
+export const DURATIONS = JSON.parse(readFileSync(DURATIONS_FILE, 'utf8'));
+
+/** @returns {string[]} */
+export const allFiles = () => filesUnder('test', (path) => path.endsWith('.test.ts'));
+
+/** @param {readonly string[]} names from test/suites.mjs @param {string} file */
+export const isListed = (names, file) =>
+  names.some((name) => (name.endsWith('/') ? file.startsWith(`test/${name}`) : file === `test/${name}.test.ts`));
+
+/** @param {string} file */
+export const isLong = (file) => isListed(LONG, file) && !isListed(SHORT, file);
+
+/** @param {string} file */
+export const isReleaseTest = (file) => file.startsWith('test/release/');
+
+/** @param {string} file */
+export const secondsOf = (file) => DURATIONS[file] ?? UNRECORDED_SECONDS;
+
+/** Release tests run two at a time and the others three at a time, so a second of theirs delays the run more. */
+const costOf = (/** @type {string} */ file) => secondsOf(file) / (isReleaseTest(file) ? 2 : 3);
+
+/**
+ * Divides files into parts of about equal cost, by giving the costliest remaining file to the cheapest part.
+ * @param {readonly string[]} files @param {number} count @returns {string[][]}
+ */
+export function partition(files, count, cost = costOf) {
+  const parts = Array.from({ length: count }, () => ({ files: /** @type {string[]} */ ([]), cost: 0 }));
+  for (const file of files.toSorted().sort((a, b) => cost(b) - cost(a))) {
+    const cheapest = parts.reduce((best, part) => (part.cost < best.cost ? part : best));
+    cheapest.files.push(file);
+    cheapest.cost += cost(file);
+  }
+  return parts.map((part) => part.files.sort());
+}
+
+/** The hash decides, because a shallow clone cannot count its commits. @param {string} commit */
+export const shareOfCommit = (commit) => 1 + (Number.parseInt(commit.slice(0, 8), 16) % SHARES);
+
+/** @param {number} share from 1 to SHARES @returns {{ fixed: string[], rotating: string[] }} */
+export function planGate(share) {
+  const rotates = (/** @type {string} */ file) => isLong(file) && !isListed(GATE, file);
+  const files = allFiles();
+  return {
+    fixed: files.filter((file) => !rotates(file)),
+    rotating: partition(files.filter(rotates), SHARES)[share - 1],
+  };
+}
+
+/** @param {{ index: number, count: number }} shard whose index counts from 1 @returns {string[]} */
+export const planShard = ({ index, count }) => partition(allFiles(), count)[index - 1];
+
+/** Replaces the durations of the measured files, and keeps the others. @param {Record<string, number>} measured */
+export function recordDurations(measured) {
+  const seconds = { ...DURATIONS, ...measured };
+  const recorded = allFiles().filter((file) => seconds[file] >= MIN_RECORDED_SECONDS);
+  const entries = recorded.map((file) => [file, Math.round(seconds[file])]);
+  writeFileSync(DURATIONS_FILE, `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`);
+}

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import { parseTestOptions } from '../../bin/tooling/test-options.mjs';
+
+const STEPS = ['lint', 'tests', 'releases'];
+const parse = (line: string): unknown => parseTestOptions(line.split(' ').filter(Boolean), STEPS);
+
+test.each([
+  ['', { run: 'short', steps: ['lint', 'tests'], vitestArgs: [] }],
+  ['--gate', { run: 'gate', share: undefined, steps: STEPS }],
+  ['--share 3 --gate', { run: 'gate', share: 3, vitestArgs: [] }],
+  ['--all --record', { run: 'all', record: true, shard: { index: 1, count: 1 }, steps: STEPS }],
+  ['--all --shard=2/6', { shard: { index: 2, count: 6 }, vitestArgs: [] }],
+  ['--only tests test/raft -t vote', { steps: ['tests'], vitestArgs: ['test/raft', '-t', 'vote'] }],
+])('npm test accepts "%s"', (line, options) => {
+  expect(parse(line)).toMatchObject(options);
+});
+
+test.each([
+  ['--gate --all', 'only one'],
+  ['--share 1', 'needs --gate'],
+  ['--gate --share', 'from 1 to'],
+  ['--gate --share 0', 'from 1 to'],
+  ['--gate --share 99', 'from 1 to'],
+  ['--shard 1/2', 'needs --all'],
+  ['--all --shard 3/2', 'such as 2/6'],
+  ['--all --shard 3', 'such as 2/6'],
+  ['--gate test/raft', '--only tests test/raft'],
+  ['--record', 'needs --all'],
+  ['--only lint,typos', '"typos" is not a step'],
+])('npm test refuses "%s"', (line, message) => {
+  expect(() => parse(line)).toThrow(message);
+});

@@ -1,0 +1,55 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import {
+  DURATIONS,
+  allFiles,
+  isListed,
+  isLong,
+  partition,
+  planGate,
+  planShard,
+  shareOfCommit,
+} from '../../bin/tooling/test-plan.mjs';
+import { GATE, LONG, SHARES, SHORT } from '../suites.mjs';
+
+const FILES = allFiles();
+const oneTo = (count: number): number[] => Array.from({ length: count }, (_, i) => 1 + i);
+
+test('every name in the suites and the durations is an existing test', () => {
+  expect([...LONG, ...SHORT, ...GATE].filter((name) => !FILES.some((file) => isListed([name], file)))).toEqual([]);
+  expect(Object.keys(DURATIONS).filter((file) => !FILES.includes(file))).toEqual([]);
+});
+
+describe('the gate', () => {
+  test('runs every file either always or in exactly one share', () => {
+    const rotating = oneTo(SHARES).flatMap((share) => planGate(share).rotating);
+    expect([...planGate(1).fixed, ...rotating].sort()).toEqual(FILES);
+    expect(rotating.filter((file) => !isLong(file) || isListed(GATE, file))).toEqual([]);
+  });
+
+  test('reaches every share, and no other number, from commit hashes', () => {
+    const shares = oneTo(100).map((i) => shareOfCommit(`${(2 ** 32 - i).toString(16)}c0ffee\n`));
+    expect(new Set(shares)).toEqual(new Set(oneTo(SHARES)));
+  });
+});
+
+test.each([1, 2, 6])('%i shards together run every file once', (count) => {
+  expect(
+    oneTo(count)
+      .flatMap((index) => planShard({ index, count }))
+      .sort(),
+  ).toEqual(FILES);
+});
+
+test('parts differ by at most the cost of one file, and do not depend on the order of the files', () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(500), { minLength: 1 }), fc.integer({ min: 1, max: 8 }), (costs, count) => {
+      const files = costs.map((_, i) => String(i));
+      const cost = (file: string): number => costs[Number(file)] ?? NaN;
+      const parts = partition(files, count, cost);
+      const sums = parts.map((part) => part.reduce((sum, file) => sum + cost(file), 0));
+      expect(Math.max(...sums) - Math.min(...sums)).toBeLessThanOrEqual(Math.max(...costs));
+      expect(partition(files.toReversed(), count, cost)).toEqual(parts);
+    }),
+  );
+});

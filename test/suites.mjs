@@ -1,0 +1,71 @@
+/**
+ * Assigns test files to the three runs of `npm test` (docs/internals/testing.md). A name that ends with a slash stands
+ * for all files of a directory. A file that is not named here runs every time.
+ */
+
+/** Plain `npm test` leaves these out: most tests with clusters of processes, large data or many simulated runs. */
+export const LONG = [
+  'actors/ecc/memory-cap',
+  'actors/ecc/memory-reclaim',
+  'bench/report/screenshots',
+  'bin/developer-programs',
+  'cli/restore/restore',
+  'deploy/recipes',
+  'docs/client-failover',
+  'docs/code-blocks',
+  'kv-conformance/ecc',
+  'kv-conformance/ecc.five-nodes',
+  'kv-conformance/ecc.three-nodes',
+  'kv-conformance/raft',
+  'nemesis/ecc',
+  'nemesis/raft',
+  'nemesis/redis',
+  'nemesis/redis-long',
+  'process/',
+  'redis-clients/bad-input',
+  'redis-clients/cluster-clients',
+  'redis-clients/cluster-state',
+  'redis-clients/consumers',
+  'redis-clients/cross-partition',
+  'redis-clients/databases',
+  'redis-clients/differential/differential',
+  'redis-clients/failover',
+  'redis-clients/large-commands',
+  'redis-clients/large-strings',
+  'redis-clients/load',
+  'redis-clients/lua-of-redis',
+  'redis-clients/matrix/matrix',
+  'redis-clients/migrate',
+  'redis-clients/replies',
+  'redis-clients/sentinel-clients',
+  'redis-clients/transactions',
+  'redis-clients/write-order',
+  'redis/collections/backlog',
+  'redis/collections/large-collections',
+  'redis/collections/large-elements',
+  'release/',
+  'replication/transfer-deaths',
+  'replication/write-deaths',
+  'simulator/directed/scenarios',
+  'simulator/ecc/ecc-simulator',
+  'simulator/minimize/minimize',
+];
+
+/** These are exceptions to LONG, so that plain `npm test` starts a real cluster of each mode. */
+export const SHORT = ['process/ecc-serving', 'process/failover'];
+
+/** The gate runs these long files for every commit. The other long files rotate. */
+export const GATE = [
+  'process/backup',
+  'process/ecc-persistence',
+  'process/ecc-survival',
+  'process/survival',
+  'process/tls',
+  'redis-clients/differential/differential',
+  'release/data-folders',
+  'release/rolling-upgrade',
+  'simulator/directed/scenarios',
+];
+
+/** The number of shares into which the gate divides the other long files and the simulator's seeds. */
+export const SHARES = 10;
