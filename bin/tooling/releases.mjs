@@ -27,9 +27,9 @@ const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 export const listReleases = () => readJson(join(ROOT, 'test/releases.json'));
 
 /** @returns {string | undefined} the package of this commit that DCACHE_RELEASES has, if it is set */
-function packageOf({ commit }) {
+function packageOf({ commit, isUnreleased = false }) {
   const folder = process.env.DCACHE_RELEASES;
-  if (!folder) return undefined;
+  if (!folder || isUnreleased) return undefined;
   const isOfCommit = (name) => commit.startsWith(/^dcache-.*-([0-9a-f]{7,40})\.tgz$/.exec(name)?.[1] ?? '-');
   const name = existsSync(folder) ? readdirSync(folder).find(isOfCommit) : undefined;
   if (name === undefined) throw new ToolError(`DCACHE_RELEASES: ${folder} has no dcache-*-${commit.slice(0, 7)}.tgz.`);
@@ -88,7 +88,10 @@ async function buildFromHistory({ release, commit }, folder) {
   await run(['npm', 'run', 'build'], { cwd: folder });
 }
 
-/** Makes the folder of a release unless an earlier run has. */
+/**
+ * Makes the folder of a release unless an earlier run has. A commit that is marked `isUnreleased` has no package, so
+ * it is always built from the history.
+ */
 export async function prepareRelease(release) {
   const folder = releaseFolder(release);
   if (existsSync(folder)) return;

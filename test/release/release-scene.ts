@@ -1,11 +1,15 @@
 /** Runs clusters in which each node can be set to run an earlier release or this build. */
 import { join } from 'node:path';
+import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import type { Child, ChildOptions } from '../support/child.js';
 import { DCACHE, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';
 import { Scene } from '../process/harness.js';
 import { readManifest, type Release } from './releases.js';
 
 export type Program = 'this build' | 'old release';
+
+export const RAFT_OF_THREE: ClusterShape = { mode: 'raft', nodes: 3 };
+export const ECC_OF_THREE: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2, m: 1 } };
 
 export class ReleaseScene extends Scene {
   private readonly old: Release;
@@ -67,6 +71,22 @@ export class ReleaseScene extends Scene {
   async untilWhole(): Promise<void> {
     const { exitCode, stdout, stderr } = await this.cli(['cluster', 'recover', '--wait', '3m']);
     if (exitCode !== 0) throw new Error(`the cluster is not whole again: ${stdout}${stderr}`);
+  }
+
+  /** Starts this build on the data directories of all founders, and waits until they use the newest formats. */
+  async startAllUpgraded(): Promise<void> {
+    for (const id of this.founders) this.choose(id, 'this build');
+    await Promise.all(this.founders.map((id) => this.start(id)));
+    for (const id of this.founders) {
+      await this.until(`${id} has the newest cluster version`, async () => {
+        return (await this.status(id))?.clusterVersion === NEWEST_CLUSTER_VERSION;
+      });
+    }
+    await this.untilReady(...this.founders);
+  }
+
+  async killAll(): Promise<void> {
+    await Promise.all(this.founders.map((id) => this.node(id).kill()));
   }
 
   /** What an operator does: stop a node in order, and start another program on its data folder and addresses. */

@@ -1,0 +1,99 @@
+/** Writes the contents of the data directory tests, and compares them before and after an upgrade. */
+import { expect } from 'vitest';
+import { RedisSocket } from '../support/redis-socket.js';
+import type { ReleaseScene } from './release-scene.js';
+
+const HOUR_MS = 3_600_000;
+
+/** A line of `dcache kv dump`. */
+interface Entry {
+  readonly key?: string;
+  readonly keyBase64?: string;
+  readonly value?: string;
+  readonly valueBase64?: string;
+  readonly ttlMs?: number;
+  /** From release 0.4.0 on. */
+  readonly endsAtMs?: number;
+  readonly dumpedMs?: number;
+  readonly streamJson?: unknown;
+}
+
+export interface Dump {
+  readonly atMs: number;
+  /** By key. */
+  readonly entries: ReadonlyMap<string, Entry>;
+}
+
+export async function dump(scene: ReleaseScene): Promise<Dump> {
+  const { exitCode, stdout, stderr } = await scene.cli(['kv', 'dump']);
+  expect(exitCode, stderr).toBe(0);
+  const entries = stdout
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as Entry & { readonly dump?: number; readonly dumpKeys?: number })
+    // These marks describe the file, not the key.
+    .map(({ dump: _first, dumpKeys: _last, ...entry }) => entry);
+  return {
+    atMs: Date.now(),
+    entries: new Map(entries.map((entry) => [entry.key ?? `${entry.keyBase64}, bytes`, entry])),
+  };
+}
+
+/** The same entries; lifetimes have gone on. */
+export function expectSame(now: Dump, then: Dump): void {
+  expect(now.entries.size).toBe(then.entries.size);
+  for (const [key, { ttlMs, endsAtMs: _then, dumpedMs: _copyThen, ...entry }] of then.entries) {
+    const { ttlMs: left, endsAtMs: _now, dumpedMs: _copyNow, ...same } = now.entries.get(key) ?? {};
+    expect(same).toEqual(entry);
+    if (ttlMs === undefined) expect(left).toBeUndefined();
+    else {
+      expect(left).toBeLessThanOrEqual(ttlMs);
+      // A dump takes a while, and its time is that of its end.
+      expect(left).toBeGreaterThan(ttlMs - (now.atMs - then.atMs) - HOUR_MS / 2);
+    }
+  }
+}
+
+/** Entries of every kind, in snapshots and in the log behind them. */
+export async function fill(scene: ReleaseScene): Promise<void> {
+  const client = scene.client();
+  const names = Array.from({ length: 3_000 }, (_, i) => `key ${i}`);
+  await client.mset(names.map((key) => [key, `${key} `.repeat(50)]));
+  await client.mset(
+    names.slice(0, 500).map((key) => [key, 'again']),
+    { ttlMs: 10 * HOUR_MS },
+  );
+  await client.mdel(names.slice(400, 700));
+  await client.set('large', 'large '.repeat(500_000));
+  await client.increment('counter', 2n ** 62n);
+  await client.append('counter', '0').catch(() => undefined);
+  await client.set(Buffer.from([0, 255, 10]), 'under a key that is no text');
+  await client.set('empty', '');
+}
+
+/** Data types and databases that release 0.3.0 has added, each as a command that writes it and one that reads it. */
+export const COLLECTIONS: readonly (readonly [write: string, read: string])[] = [
+  ['HSET hash a 1 b 2', 'HMGET hash a b'],
+  ['PEXPIREAT hash 4102444800000', 'PEXPIRETIME hash'],
+  ['RPUSH list a b c', 'LRANGE list 0 -1'],
+  ['SADD set a b', 'SMISMEMBER set a b c'],
+  ['ZADD sorted 1 a 2 b', 'ZRANGE sorted 0 -1 WITHSCORES'],
+  ['XADD stream 1-1 a b', 'XRANGE stream - +'],
+  ['XGROUP CREATE stream group 0', 'XINFO GROUPS stream'],
+  ['XREADGROUP GROUP group consumer STREAMS stream >', 'XPENDING stream group'],
+  ['SELECT 3', 'SELECT 3'],
+  ['SET elsewhere value', 'GET elsewhere'],
+];
+
+/** Sends the commands on one connection, and returns their replies, none of which may be an error. */
+export async function send(scene: ReleaseScene, commands: readonly string[]): Promise<string[]> {
+  const socket = await RedisSocket.open(scene.planOf('n1').redis);
+  try {
+    const replies: string[] = [];
+    for (const command of commands) replies.push(await socket.ask(...command.split(' ')));
+    expect(replies.filter((reply) => reply.startsWith('-'))).toEqual([]);
+    return replies;
+  } finally {
+    socket.close();
+  }
+}

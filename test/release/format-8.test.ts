@@ -1,0 +1,76 @@
+/** Tests that this build opens data directories of format 8, which only commits between two releases wrote. */
+import { spawnSync } from 'node:child_process';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
+import { UNHURRIED } from '../kv-conformance/processes.js';
+import { decodeReply } from '../support/redis-replies.js';
+import { needs } from '../support/requirements.js';
+import { COLLECTIONS, dump, expectSame, fill, send } from './contents.js';
+import { ECC_OF_THREE, RAFT_OF_THREE, type ReleaseScene, withRelease } from './release-scene.js';
+import type { Release } from './releases.js';
+
+const SOURCE = { release: '0.4.0-format-8', commit: '75c5f64e703cb70c38f69995a660599fb454b2ae', isUnreleased: true };
+const FORMAT_8: Release = { ...SOURCE, folder: releaseFolder(SOURCE), knowsNewestVersion: false };
+const HAS_COMMIT = spawnSync('git', ['cat-file', '-e', SOURCE.commit], { cwd: import.meta.dirname }).status === 0;
+
+/** Format 8 keeps a field of this size in its bucket, and format 9 moves it to overflow records when it is written. */
+const LARGE_FIELD_BYTES = 20_000;
+
+const elementsOf = (round: number): string[] => Array.from({ length: 500 }, (_, i) => `${1e12 + 500 * round + i}`);
+
+/** Extends collections that are large enough for the small buckets and page tables that format 8 introduced. */
+async function grow(scene: ReleaseScene, round: number): Promise<void> {
+  const elements = elementsOf(round);
+  const pairs = elements.map((each) => `${each} ${each}`).join(' ');
+  await send(scene, [
+    `RPUSH large-list ${elements.join(' ')}`,
+    'LPOP large-list',
+    `ZADD large-sorted ${pairs}`,
+    `HSET large-hash ${pairs} large ${String(round).repeat(LARGE_FIELD_BYTES)}`,
+  ]);
+}
+
+async function expectGrown(scene: ReleaseScene, lastRound: number): Promise<void> {
+  const all = Array.from({ length: lastRound + 1 }, (_, round) => elementsOf(round)).flat();
+  const reads = ['LRANGE large-list 0 -1', 'ZRANGE large-sorted 0 -1', `HMGET large-hash ${all.join(' ')} large`];
+  expect((await send(scene, reads)).map(decodeReply)).toEqual([
+    all.slice(lastRound + 1),
+    all,
+    [...all, String(lastRound).repeat(LARGE_FIELD_BYTES)],
+  ]);
+}
+
+describe('data directories of format 8', needs('the git history (git fetch --unshallow)', HAS_COMMIT), () => {
+  beforeAll(() => prepareRelease(SOURCE));
+
+  test.each([
+    { name: 'ecc images', shape: ECC_OF_THREE, flags: {}, isKilled: false },
+    { name: 'ecc journals', shape: ECC_OF_THREE, flags: { persist: 'always' }, isKilled: true },
+    { name: 'raft snapshots and logs', shape: RAFT_OF_THREE, flags: { 'snapshot-bytes': '1000000' }, isKilled: true },
+  ] as const)('$name keep every key, and their collections accept writes', ({ shape, flags, isKilled }) =>
+    withRelease(FORMAT_8, shape, async (scene) => {
+      await scene.startAll({ ...UNHURRIED[shape.mode], ...flags });
+      await scene.untilReady(...scene.founders);
+      await scene.until('the cluster version is 8', async () => (await scene.status('n1'))?.clusterVersion === 8);
+      await grow(scene, 0);
+      await fill(scene);
+      if (shape.mode === 'raft') for (const id of scene.founders) await scene.node(id).says('snapshot taken');
+      await grow(scene, 1);
+      const [writes, reads] = [COLLECTIONS.map(([write]) => write), COLLECTIONS.map(([, read]) => read)];
+      await send(scene, writes);
+      const [then, collections] = [await dump(scene), await send(scene, reads)];
+      expect(then.entries.size).toBeGreaterThan(2_700);
+      if (isKilled) await scene.killAll();
+      else expect((await scene.cli(['cluster', 'stop'])).exitCode).toBe(0);
+      await Promise.all(scene.founders.map((id) => scene.node(id).ended));
+
+      await scene.startAllUpgraded();
+      if (shape.mode === 'raft') expect(scene.node('n1').stderr).toContain('state restored from a snapshot');
+      expectSame(await dump(scene), then);
+      expect(await send(scene, reads)).toEqual(collections);
+      await expectGrown(scene, 1);
+      await grow(scene, 2);
+      await expectGrown(scene, 2);
+    }),
+  );
+});
