@@ -1,0 +1,123 @@
+/** The scenario of the rolling upgrade tests: an upgrade from an earlier release to this build loses no data. */
+import { describe, expect, test } from 'vitest';
+import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
+import { Contention } from '../process/load/contention.js';
+import { Load } from '../process/load/load.js';
+import { Transactions } from '../process/load/transactions.js';
+import type { ClusterShape } from '../support/process-cluster.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { agreedMaster, masterAt } from '../support/sentinel-queries.js';
+import { withRelease, type Program, type ReleaseScene } from './release-scene.js';
+import { isAtLeast, type Release } from './releases.js';
+
+interface VersionReport {
+  readonly clusterVersion: number;
+  readonly heldBackBy: readonly string[];
+}
+
+/** As scripts of operators read it. */
+async function versionOf(scene: ReleaseScene, asked: string): Promise<VersionReport> {
+  return scene.until('the status answers', async () => {
+    const answer = await scene.cli(['cluster', 'status', '--json', '--endpoints', scene.planOf(asked).client]);
+    return answer.exitCode === 0 && (JSON.parse(answer.stdout) as VersionReport);
+  });
+}
+
+/** The node is stopped, and the earlier release refused in its place: as a peer, and by the data folder. */
+async function expectRefusal(scene: ReleaseScene, id: string, { release }: Release): Promise<void> {
+  const node = scene.node(id);
+  node.signal('SIGTERM');
+  await node.ended;
+  scene.choose(id, 'old release');
+  const start = (name: string, dataDir: string): ReturnType<ReleaseScene['spawn']> =>
+    scene.spawn(name, scene.startCommand(id, { 'data-dir': dataDir }), {}, scene.oldProgram);
+
+  const onItsFolder = start(`${id}, old, on its folder`, `data-${id}`);
+  await onItsFolder.says(release === '0.1.0' ? 'format version' : 'the log is of cluster version');
+  expect((await onItsFolder.ended).exitCode).not.toBe(0);
+
+  const onAnEmptyFolder = start(`${id}, old, on an empty folder`, `empty-${id}`);
+  await onAnEmptyFolder.says('runs a release of dcache that is too old for its cluster');
+  await onAnEmptyFolder.kill();
+
+  scene.choose(id, 'this build');
+  await scene.start(id);
+  await scene.untilReady(id);
+}
+
+/** What the first release does not know is made of what it does; what cannot be is refused. */
+async function useNewCommands(scene: ReleaseScene, id: string, isMixed: boolean): Promise<void> {
+  const socket = await RedisSocket.open(scene.planOf(id).redis);
+  try {
+    const ask = async (line: string): Promise<string> =>
+      (await socket.ask(...line.split(' '))).replaceAll('\r\n', ' ').trimEnd();
+    expect(await ask('SET {new}a 1 PX 100000')).toBe('+OK');
+    expect(await ask('INCRBYFLOAT {new}a 0.5')).toBe('$3 1.5');
+    expect(await ask('EXPIRE {new}a 10 GT')).toBe(':0');
+    expect(await ask('GETRANGE {new}a 1 -1')).toBe('$2 .5');
+    expect(await ask('SETRANGE {new}a 1 ,')).toBe(':3');
+    expect(await ask('GETEX {new}a PERSIST')).toBe('$3 1,5');
+    expect(await ask('TTL {new}a')).toBe(':-1');
+    for (const line of ['MULTI', 'GETDEL {new}a', 'SET {new}b 2']) await ask(line);
+    expect(await ask('EXEC')).toBe('*2 $3 1,5 +OK');
+    expect(await ask('MSETNX {new}b 3 {new}c 3')).toMatch(isMixed ? /^-ERR transactions need release 0.2.0/ : /^:0$/);
+    expect(await ask('HSET {new}h a 1')).toMatch(isMixed ? /^-ERR hashes need release 0.2.0 on all nodes/ : /^:1$/);
+    expect(await ask('DEL {new}h')).toBe(isMixed ? ':0' : ':1');
+  } finally {
+    socket.close();
+  }
+}
+
+/** Nodes are named in the order in which they are replaced; the last but one goes back once, while the last still allows that. */
+async function upgrade(scene: ReleaseScene, old: Release, { mode }: ClusterShape): Promise<void> {
+  const { founders } = scene;
+  const [beforeLast = '', last = ''] = founders.slice(-2);
+  await scene.startAll();
+  await scene.untilWhole();
+  const load = new Load(scene.client(), scene.client(last));
+  await load.untilWritten(300);
+  // Raft mode has only one partition.
+  const transactions = mode === 'ecc' && isAtLeast(old, '0.4.0') ? await Transactions.start(scene) : undefined;
+  await transactions?.untilCoordinatedBy(...founders);
+  let seed = 0;
+  const replace = async (id: string, program: Program): Promise<void> => {
+    // A history for each: a long one would take long to judge.
+    const contention = new Contention(++seed * 100, scene.client(), scene.client(id));
+    await scene.replace(id, program);
+    await (program === 'this build' ? scene.untilReady(id) : scene.untilWhole());
+    await load.untilWritten(300);
+    await contention.settle();
+    // Both programs coordinate transactions in which the other one participates.
+    await transactions?.untilCoordinatedBy(...founders);
+  };
+
+  for (const id of founders.slice(0, -1)) await replace(id, 'this build');
+  await useNewCommands(scene, founders[0] ?? '', old.release === '0.1.0');
+  await scene.until('a master is named in the mixed cluster', () => masterAt(scene, 'n1', 'mymaster'));
+  expect(await versionOf(scene, 'n1')).toMatchObject({ heldBackBy: old.knowsNewestVersion ? [] : [last] });
+  const { nodes } = await scene.untilServing();
+  expect(nodes.filter(({ version }) => version === old.release).map(({ nodeId }) => nodeId)).toEqual([last]);
+  await replace(beforeLast, 'old release');
+  await replace(beforeLast, 'this build');
+  await replace(last, 'this build');
+
+  await scene.until('the cluster version rises', async () => {
+    const { clusterVersion, heldBackBy } = await versionOf(scene, 'n1');
+    return clusterVersion === NEWEST_CLUSTER_VERSION && heldBackBy.length === 0;
+  });
+  await agreedMaster(scene, founders);
+  if (!old.knowsNewestVersion) await expectRefusal(scene, 'n2', old);
+  await useNewCommands(scene, 'n1', false);
+  await load.untilWritten(300);
+  await load.settle(scene.client());
+  await transactions?.settle();
+}
+
+/** Declares the tests of the upgrade from each of these releases. replaced-package.test.ts upgrades five nodes. */
+export function describeUpgrades(releases: readonly Release[], shapes: readonly ClusterShape[]): void {
+  describe.each(releases)('from $release', (old) => {
+    test.each(shapes)('three nodes in $mode mode, under load', (shape) =>
+      withRelease(old, shape, (scene) => upgrade(scene, old, shape)),
+    );
+  });
+}
