@@ -116,5 +116,5 @@ test('a sender lets go of the file when the receiver refuses the snapshot half-w
   const snapshot = { metadata, data: new Uint8Array() };
   const sent = transport.sendSnapshot({ type: 'snapshot', to: 2, from: 1, term: 1, snapshot }, pieces());
   await expect(sent).rejects.toMatchObject({ code: 'DISK_FULL' });
-  await waitFor('the file is closed', () => !isOpen, 2_000);
+  await waitFor('the file is closed', () => !isOpen);
 });

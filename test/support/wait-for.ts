@@ -1,11 +1,33 @@
-/** Waits for a condition instead of sleeping. */
+/** Waits for events in this process. These helpers use real time, even while a test has faked the timers. */
+import { LIMITS } from '../../src/base/limits.js';
+import { clearTimeout, nowMs, setTimeout } from '../../src/system/real-timers.js';
 import { PATIENCE_MS } from './until.js';
 
-/** Resolves once `condition` holds, asked every turn of the event loop; fails after `deadlineMs`. */
-export async function waitFor(what: string, condition: () => boolean, deadlineMs = PATIENCE_MS): Promise<void> {
-  const deadline = performance.now() + deadlineMs;
+const POLL_MS = 1;
+
+/** A timeout or grace period that outlasts every wait in this file, so that its expiry cannot make a test pass. */
+export const LONG_TIMEOUT_MS = LIMITS.maxRequestTimeoutMs;
+
+/** Options for `expect.poll`, whose default timeout of one second is too short for a busy machine. */
+export const PATIENTLY = { timeout: PATIENCE_MS };
+
+/** Resolves once `condition` holds. The condition must stay true, because polling can miss a transient state. */
+export async function waitFor(what: string, condition: () => boolean): Promise<void> {
+  const deadlineMs = nowMs() + PATIENCE_MS;
   while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`waited ${deadlineMs} ms in vain: ${what}`);
-    await new Promise((resolve) => setImmediate(resolve));
+    if (nowMs() > deadlineMs) throw timedOut(what);
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
+}
+
+/** Returns the outcome of `work`, which was given LONG_TIMEOUT_MS. Rejects if the work waits for that timeout. */
+export function beforeTimeout<T>(what: string, work: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(timedOut(what)), LONG_TIMEOUT_MS / 2);
+    work.finally(() => clearTimeout(timer)).then(resolve, reject);
+  });
+}
+
+function timedOut(what: string): Error {
+  return new Error(`timed out waiting until ${what}`);
 }

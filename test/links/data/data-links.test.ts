@@ -2,9 +2,10 @@
  * Tests data links over real sockets: what is delivered, in which order and frames, and which events the handler
  * receives.
  */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { DataMessage } from '../../../src/replication/messages.js';
+import { Link } from '../../../src/net/link.js';
 import { freePorts } from '../../support/free-ports.js';
 import { waitFor } from '../../support/wait-for.js';
 import { append, closeAll, FAST, LinkPeer, linkSelf, nodeId } from './link-peer.js';
@@ -19,9 +20,9 @@ function failedAttempts({ logger }: LinkPeer): number {
 }
 
 /** n2 hears n1, and not the other way round. */
-async function linkedPair(): Promise<{ a: LinkPeer; b: LinkPeer }> {
+async function linkedPair(timings = FAST): Promise<{ a: LinkPeer; b: LinkPeer }> {
   const a = await LinkPeer.open(linkSelf('n1', 11));
-  const b = await LinkPeer.open(linkSelf('n2', 22));
+  const b = await LinkPeer.open(linkSelf('n2', 22), timings);
   b.links.setPeers([a.address]);
   await waitFor('n2 hears n1', () => b.events.length > 0);
   return { a, b };
@@ -138,6 +139,11 @@ test('a peer that connects is connected to at once, however long the pause would
 
 test('a pause is cut short once for a life of a peer, so that ends that fail do not drive each other on', async () => {
   const [dead = 0] = await freePorts(1);
+  // An attempt starts as the handshake is accepted, but fails later, so only the number of starts is exact.
+  const dial = vi.spyOn(Link, 'dial');
+  onTestFinished(() => dial.mockRestore());
+  const attempts = (): number =>
+    dial.mock.calls.filter(([{ introduction }]) => introduction.address === `127.0.0.1:${dead}`).length;
   const a = await LinkPeer.open(linkSelf('n1', 11), PATIENT);
   a.links.setPeers([{ nodeId: nodeId('n2'), dataAddress: `127.0.0.1:${dead}` }]);
   await waitFor('the first attempt has failed', () => failedAttempts(a) === 1);
@@ -150,10 +156,12 @@ test('a pause is cut short once for a life of a peer, so that ends that fail do 
     await waitFor('n2 is gone', () => a.events.length > before + 1);
   };
   await greet(22);
-  await waitFor('n2 was tried at once', () => failedAttempts(a) === 2);
+  expect(attempts()).toBe(2);
+  await waitFor('the second attempt has failed', () => failedAttempts(a) === 2);
   await greet(22);
+  expect(attempts()).toBe(2);
   await greet(23);
-  await waitFor('its next life was tried at once', () => failedAttempts(a) === 3);
+  expect(attempts()).toBe(3);
 });
 
 test('a peer that restarts is heard again, which is told as its end was', async () => {
@@ -167,7 +175,7 @@ test('a peer that restarts is heard again, which is told as its end was', async 
 });
 
 test('a second connection of a node takes the place of the first', async () => {
-  const { a, b } = await linkedPair();
+  const { a, b } = await linkedPair(PATIENT);
   const twin = await LinkPeer.open(linkSelf('n2', 23));
   a.links.send(b.self.nodeId, append(1));
   await waitFor('the message has arrived', () => b.received.length === 1);

@@ -225,7 +225,10 @@ describe('memory', () => {
       await (await port.connect()).ask('PING');
     }
     client.send(request('SET', 'a', 'x'.repeat(200_000)));
-    await waitFor('the value has arrived', () => asked.length === 1, 10_000);
+    await waitFor('the value has arrived', () => asked.length === 1);
+    // The server did not have to make room by disconnecting the stalled clients.
+    await (await port.connect()).ask('PING');
+    expect(announced.map(({ socket }) => socket.readyState)).toEqual(['open', 'open', 'open']);
   });
 
   test('for answers is kept in bounds on a connection whose answers are not known yet', async () => {
@@ -293,10 +296,11 @@ test('the slow log names the command, its key and the client', async () => {
 
 test('CLIENT LIST tells for how long a client has said nothing', async () => {
   const silent = await port.connect();
-  await silent.ask('PING');
-  const realNow = performance.now.bind(performance);
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => realNow() + 3_600_000);
+  const startMs = Math.ceil(performance.now());
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(startMs);
   try {
+    await silent.ask('PING');
+    clock.mockReturnValue(startMs + 3_600_000);
     const ids = (await client.ask('CLIENT', 'LIST')).match(/id=\d+ .* idle=\d+/g)?.map((line) => line.split(' '));
     expect(ids?.map((words) => words.at(-1))).toEqual(['idle=0', 'idle=3600']);
   } finally {
