@@ -13,6 +13,9 @@ import { Load } from './load/load.js';
 const SEED = Number(process.env['DCACHE_CHAOS_SEED'] ?? 1);
 const ROUNDS = Number(process.env['DCACHE_CHAOS_ROUNDS'] ?? 3);
 
+/** How far the cluster has got with the first failure when the second one happens. */
+const STAGES = ['unnoticed', 'unreachable', 'failover begun', 'failover complete'] as const;
+
 eccScene('two nodes at a time fail in every way, again and again, and no acknowledged value is lost', async (scene) => {
   const prng = new Prng(SEED);
   await scene.startAll();
@@ -23,9 +26,12 @@ eccScene('two nodes at a time fail in every way, again and again, and no acknowl
   const contention = new Contention(SEED, scene.client(), scene.client());
   for (let round = 0; round < ROUNDS; round++) {
     const victims = drawTwo(scene, prng);
-    const witness = scene.founders.find((id) => !victims.includes(id));
-    const ends: Promise<unknown>[] = [];
-    for (const id of victims) ends.push((await fail(scene, id, prng)).ended);
+    const [first = '', second = ''] = victims;
+    const witness = scene.founders.find((id) => !victims.includes(id)) ?? '';
+    await load.untilWritten(prng.pick([0, 10, 100, 200]));
+    const ends = [fail(scene, first, prng)];
+    await untilStage(scene, witness, first, prng.pick(STAGES));
+    ends.push(fail(scene, second, prng));
     await load.untilWritten(200);
     for (const id of victims) scene.node(id).signal('SIGCONT');
     await Promise.all(ends);
@@ -49,21 +55,36 @@ function drawTwo(scene: Scene, prng: Prng): string[] {
   return [0, 1].flatMap(() => left.splice(prng.below(left.length), 1));
 }
 
+/** Waits until `witness` reports that the failover from `failed` has reached at least this stage. */
+async function untilStage(
+  scene: Scene,
+  witness: string,
+  failed: string,
+  stage: (typeof STAGES)[number],
+): Promise<void> {
+  if (stage === 'unnoticed') return;
+  await scene.until(`${failed}: ${stage}`, async () => {
+    const report = await scene.status(witness);
+    if (stage === 'unreachable') return report?.nodes.some(({ nodeId, up }) => nodeId === failed && !up);
+    const positions = report?.map?.groups.flatMap((group) => group.positions);
+    return stage === 'failover begun'
+      ? positions?.some(({ holder, state }) => holder === failed && state !== 'in-sync')
+      : positions?.every(({ primary }) => primary !== failed);
+  });
+}
+
 /**
- * Kills, pauses or stops a node, after a moment that is none or long enough for the others to begin to do without the one before.
- * @returns `ended` resolves when the process is gone, at once for one that is paused. One that was asked to stop goes on
- *   serving until it has handed over, so that what it reports does not say whether it will be there in a moment.
+ * Kills, pauses or stops a node. Resolves when the process has exited, or immediately if it was paused. A stopping node
+ * serves until it has handed over, so its status does not show that it is about to exit.
  */
-async function fail(scene: Scene, id: string, prng: Prng): Promise<{ readonly ended: Promise<unknown> }> {
-  // The moment of the failure, not a wait for something.
-  await new Promise((resolve) => setTimeout(resolve, prng.pick([0, 50, 700, 1_500])));
+function fail(scene: Scene, id: string, prng: Prng): Promise<unknown> {
   const node = scene.node(id);
   if (prng.chance(1, 3)) {
     node.signal('SIGSTOP');
-    return { ended: Promise.resolve() };
+    return Promise.resolve();
   }
   node.signal(prng.chance(1, 4) ? 'SIGTERM' : 'SIGKILL');
-  return { ended: node.ended };
+  return node.ended;
 }
 
 async function mend(scene: Scene, id: string): Promise<void> {

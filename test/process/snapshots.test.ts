@@ -2,9 +2,12 @@
  * Tests snapshots with real processes: they are taken, sent to a follower that is too far behind, and restored after a
  * crash.
  */
+import { join } from 'node:path';
 import { expect } from 'vitest';
 import { scene } from './harness.js';
 import { expectAll, load, OFTEN, snapshotsOf } from './snapshot-scene.js';
+
+const STALL_SNAPSHOT = `--require ${JSON.stringify(join(import.meta.dirname, 'stall-snapshot.cjs'))}`;
 
 scene('a follower that is too far behind is sent a snapshot and catches up', async (scene) => {
   await scene.startAll(OFTEN);
@@ -21,23 +24,37 @@ scene('a follower that is too far behind is sent a snapshot and catches up', asy
   await expectAll(scene.client(late), 400);
 });
 
-scene('a node killed while it receives a snapshot is whole when it is back', async (scene) => {
+scene('a node killed while it receives a snapshot has all data after a restart', async (scene) => {
   await scene.startAll(OFTEN);
   const leader = await scene.leader();
   const late = leader === 'n3' ? 'n2' : 'n3';
   await scene.node(late).kill();
   const client = scene.client(leader);
   await load(client, 0, 400);
-  for (let round = 0; round < 4; round++) {
+  const unfinished = (): string[] => snapshotsOf(scene, late).filter((name) => name.endsWith('.unfinished'));
+  const leftovers: string[] = [];
+  // The node's log is too short for a snapshot of its own, so the stalled file is one that it receives.
+  for (const [round, step] of ['partly written', 'flushed', 'renamed'].entries()) {
+    scene.environmentOf = () => ({ NODE_OPTIONS: STALL_SNAPSHOT, STALL_SNAPSHOT: step });
     const node = await scene.start(late, OFTEN);
-    await new Promise((resolve) => setTimeout(resolve, 150 * round)); // the moment of death, not a wait for something
+    await node.says(`snapshot stalled: ${step}`);
     await node.kill();
+    expect(node.stderr, step).not.toContain('state restored from a snapshot');
+    if (step !== 'renamed') expect(unfinished(), step).not.toEqual([]);
+    leftovers.push(...unfinished());
     await load(client, 400 + 20 * round, 420 + 20 * round);
   }
+  scene.environmentOf = () => ({});
+  const restored = await scene.start(late, OFTEN);
+  await restored.says('state restored from a snapshot');
+  await restored.kill();
+  await load(client, 460, 480);
+
   await scene.start(late, OFTEN);
   await scene.untilEqual();
   await expectAll(scene.client(late), 480);
-  expect(snapshotsOf(scene, late).filter((name) => name.endsWith('.unfinished'))).toEqual([]);
+  expect(unfinished().filter((name) => leftovers.includes(name))).toEqual([]);
+  await scene.until('no snapshot is being written', () => unfinished().length === 0);
 });
 
 scene('after a kill of all, the state begins with the snapshots and nothing is missing', async (scene) => {

@@ -9,6 +9,7 @@ import { until } from '../../support/until.js';
 
 const HELD = { type: 'held' } as const;
 const OPEN = { type: 'open' } as const;
+const OTHER = { nodeId: 'n4', host: '127.0.1.4', advertisedHost: '127.0.2.4' };
 
 class End {
   received = '';
@@ -31,6 +32,19 @@ async function cut(node: string, other: string): Promise<void> {
   await Promise.all([proxies.set(node, other, HELD), proxies.set(other, node, HELD)]);
 }
 
+/** Makes round trips over an open link. Bytes written earlier to any other open link have arrived by then. */
+async function roundTripsOnOtherLink(): Promise<void> {
+  const echo = createServer((socket) => socket.on('error', () => undefined).pipe(socket)).listen(port, OTHER.host);
+  await once(echo, 'listening');
+  const end = new End(connect(port, OTHER.advertisedHost));
+  for (const text of ['first', 'second']) {
+    end.socket.write(text);
+    await end.has(text);
+  }
+  end.socket.end();
+  await new Promise((resolve) => echo.close(resolve));
+}
+
 let server: Server;
 let port = 0;
 let proxies: LinkProxies;
@@ -45,7 +59,7 @@ describe('a link', NEEDS_LINUX, () => {
     const ports = { clientPort, controlPort, dataPort, redisPort: 0, redisClusterPort: 0 };
     const place = { nodeId: 'n2', host: '127.0.1.2', advertisedHost: '127.0.2.2', ...ports };
     proxies = new LinkProxies();
-    await proxies.open([place], () => new Map([['n1', process.pid]]));
+    await proxies.open([place, { ...OTHER, ...ports }], () => new Map([['n1', process.pid]]));
     server = createServer((socket) => (two = new End(socket))).listen(dataPort, '127.0.1.2');
     const accepted = once(server, 'connection');
     one = new End(connect(dataPort, '127.0.2.2'));
@@ -83,6 +97,8 @@ describe('a link', NEEDS_LINUX, () => {
     await cut('n1', 'n2');
     for (let i = 0; i < 50; i++) one.socket.write(String(i % 10));
     two.socket.write('held as well');
+    await roundTripsOnOtherLink();
+    expect([one.received, two.received]).toEqual(['', 'hello']);
     await Promise.all([proxies.set('n1', 'n2', OPEN), proxies.set('n2', 'n1', OPEN)]);
     await Promise.all([two.has('0123456789'.repeat(5)), one.has('held as well')]);
   });

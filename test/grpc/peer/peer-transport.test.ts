@@ -298,9 +298,9 @@ describe.each([
     expect(one.refusals).toEqual([]);
   });
 
-  /** One that would wait for a minute before it connects to the other, which is not there, again; and where it listens itself. */
+  /** Returns two peers and their addresses. The first has failed to connect, and its backoff outlasts the test. */
   async function patient(): Promise<{ one: Peer; two: Peer; here: string; there: string }> {
-    const [one, two] = [new Peer(1, { firstPauseMs: 60_000, longestPauseMs: 60_000 }), new Peer(2)];
+    const [one, two] = [new Peer(1, { firstPauseMs: 3_600_000, longestPauseMs: 3_600_000 }), new Peer(2)];
     const [{ controlAddress: here }, address] = [await one.listen(), await two.listen()];
     await two.stopListening();
     one.transport.setPeers([address]);
