@@ -1,8 +1,9 @@
 /** Tests which node the client connects to, and how requests are routed. */
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { DcacheClient } from '../../src/client/client.js';
+import { NodeClient } from '../../src/client/node-client.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { raftTopology } from '../support/topology.js';
 import { waitFor } from '../support/wait-for.js';
@@ -113,8 +114,13 @@ test('requests do not wait for a leader whose address keeps silent, as behind fo
   const client = clientOf(n1);
   await client.set('a', '0');
   await waitFor('the client tries the leader', () => sockets.length > 0);
-  // Less than it takes to give an address up.
-  for (let i = 1; i <= 20; i++) await client.set('a', `${i}`, { timeoutMs: 900 });
+  const send = vi.spyOn(NodeClient.prototype, 'send');
+  onTestFinished(() => send.mockRestore());
+  for (let i = 1; i <= 20; i++) await client.set('a', `${i}`);
+  // No request was first queued for the leader.
+  expect(send.mock.contexts.map((node) => node instanceof NodeClient && node.address)).toEqual(
+    Array(20).fill(n1.address),
+  );
   expect(n1.received).toHaveLength(21);
   for (const socket of sockets) socket.destroy();
   silent.close();

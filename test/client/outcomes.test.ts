@@ -7,6 +7,7 @@ import type { DcacheClientOptions } from '../../src/client/options.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { FakeNode, mapAnswers, type Answer } from '../support/fake-node.js';
 import { freePorts } from '../support/free-ports.js';
+import { PATIENCE_MS } from '../support/until.js';
 import { waitFor } from '../support/wait-for.js';
 
 const cleanups: (() => Promise<void>)[] = [];
@@ -25,6 +26,17 @@ function clientOf(nodes: readonly (FakeNode | string)[], options: DcacheClientOp
   const endpoints = nodes.map((node) => (typeof node === 'string' ? node : node.address));
   const client = new DcacheClient({ endpoints, ...options });
   cleanups.push(() => client.close());
+  return client;
+}
+
+/** Returns a client that is already connected, so that a short timeout does not have to cover connecting. */
+async function connectedClientOf(node: FakeNode, options: DcacheClientOptions = {}): Promise<DcacheClient> {
+  const client = clientOf([node], options);
+  const { answer } = node;
+  node.answer = mapAnswers();
+  await client.count({ timeoutMs: PATIENCE_MS });
+  node.answer = answer;
+  node.received.length = 0;
   return client;
 }
 
@@ -102,7 +114,8 @@ describe('a request that is definitely not done', () => {
     const node = await fakeNode(() => {
       throw new DcacheError('NO_LEADER', 'no leader elected yet');
     });
-    await expect(clientOf([node], { timeoutMs: 150 }).set('key', 'v')).rejects.toMatchObject({ code: 'NO_LEADER' });
+    const client = await connectedClientOf(node, { timeoutMs: 1_000 });
+    await expect(client.set('key', 'v')).rejects.toMatchObject({ code: 'NO_LEADER' });
     expect(node.received.length).toBeGreaterThan(1);
   });
 
@@ -160,15 +173,16 @@ describe('a connection that breaks while requests are under way', () => {
 describe('a deadline', () => {
   test('leaves the outcome of a write unknown', async () => {
     const node = await fakeNode(never);
-    const answer = clientOf([node]).set('key', 'v', { timeoutMs: 50 });
+    const client = await connectedClientOf(node);
+    const answer = client.set('key', 'v', { timeoutMs: 50 });
     await expect(answer).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
   });
 
   test('of a request reaches the node', async () => {
     let told = 0;
     const node = await fakeNode((_request, timeoutMs) => ({ type: 'count', keys: (told = timeoutMs) }));
-    await clientOf([node]).count({ timeoutMs: 1_234 });
-    expect(told).toBe(1_234);
+    await clientOf([node]).count({ timeoutMs: 123_456 });
+    expect(told).toBe(123_456);
   });
 
   test('holds for one request and leaves the others alone', async () => {
@@ -176,7 +190,7 @@ describe('a deadline', () => {
     const node = await fakeNode((request, ms) =>
       request.type === 'count' ? never(request, ms) : answers(request, ms),
     );
-    const client = clientOf([node]);
+    const client = await connectedClientOf(node);
     const slow = client.count({ timeoutMs: 60 });
     slow.catch(() => undefined);
     await client.set('key', 'v');

@@ -26,29 +26,42 @@ async function nodeAndClient(): Promise<{ readonly node: FakeNode; readonly clie
   return { node, client };
 }
 
-/** What a program prints that has a `client` of the node, which is in another process so that the two do not share timers. */
-async function outputOf(node: FakeNode, program: string): Promise<string> {
+/**
+ * Returns the output of a program that has a `client` of the node. It runs in another process, so that the two do not
+ * share timers. Its stdin is closed when `meanwhile` has finished.
+ */
+async function outputOf(node: FakeNode, program: string, meanwhile?: () => Promise<void>): Promise<string> {
   const library = new URL('../../dist/index.js', import.meta.url).href;
   const whole = `
+    import { readFileSync } from 'node:fs';
     import { mock } from 'node:test';
     import { DcacheClient } from '${library}';
     const client = new DcacheClient({ endpoints: ['${node.address}'] });
     ${program}
     await client.close();`;
-  return (await promisify(execFile)(process.execPath, ['--input-type=module', '-e', whole])).stdout;
+  const running = promisify(execFile)(process.execPath, ['--input-type=module', '-e', whole]);
+  const [{ stdout }] = await Promise.all([running, meanwhile?.().finally(() => running.child.stdin?.end())]);
+  return stdout;
 }
 
 test('an answer that has come while the program was busy counts, however late it is read', async () => {
-  const { node } = await nodeAndClient();
+  const { node, client } = await nodeAndClient();
   const program = `
     await client.count();
     const answers = Array.from({ length: 50 }, (_, i) => client.set('key ' + i, 'v', { timeoutMs: 100 }));
     const turn = () => new Promise((next) => setImmediate(next));
     await turn();
     await turn();
-    for (const end = performance.now() + 600; performance.now() < end; );
+    // The event loop is blocked until the deadlines have passed and the node has replied.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
+    readFileSync(0);
     console.log((await Promise.allSettled(answers)).filter(({ status }) => status === 'fulfilled').length);`;
-  expect(await outputOf(node, program)).toBe('50\n');
+  const untilReplied = async (): Promise<void> => {
+    await waitFor('all requests have arrived', () => node.received.length >= 51);
+    // The node sends this reply after the others.
+    await client.count();
+  };
+  expect(await outputOf(node, program, untilReplied)).toBe('50\n');
 });
 
 test('while a test has the timers, requests are answered and time out, before and after it has moved them', async () => {

@@ -10,9 +10,11 @@ import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/requests.js';
+import { SilentAddress } from '../../src/grpc/channel.js';
 import { FakeCache, NO_ADMIN } from '../support/fake-cache.js';
 import { raftTopology } from '../support/topology.js';
-import { waitFor } from '../support/wait-for.js';
+import { PATIENCE_MS } from '../support/until.js';
+import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../support/wait-for.js';
 
 const key = Uint8Array.of(1);
 const GET = { type: 'get', key } as const;
@@ -60,18 +62,19 @@ afterEach(async () => {
   await server.close(0);
 });
 
-const ask = (request: KvRequest, timeoutMs = 5_000): Promise<KvReply> => client.execute(request, timeoutMs, false);
+const ask = (request: KvRequest, timeoutMs = PATIENCE_MS): Promise<KvReply> =>
+  client.execute(request, timeoutMs, false);
 const failureOf = (reply: Promise<unknown>): Promise<unknown> => reply.catch((error: unknown) => error);
 const arrive = (count: number): Promise<void> =>
   waitFor(`${count} requests have arrived`, () => cache.asked.length >= count);
 
 describe('a session', () => {
   test('carries requests there and replies back, in whatever order they are ready', async () => {
-    const replies = [ask(GET), client.execute(SET, 700, true)];
+    const replies = [ask(GET), client.execute(SET, 170_000, true)];
     await arrive(2);
     expect(cache.asked.map(({ request, timeoutMs, forwarded }) => [request.type, timeoutMs, forwarded])).toEqual([
-      ['get', 5_000, false],
-      ['set', 700, true],
+      ['get', PATIENCE_MS, false],
+      ['set', 170_000, true],
     ]);
     cache.asked[1]?.resolve(DONE);
     expect(await replies[1]).toEqual(DONE);
@@ -89,7 +92,7 @@ describe('a session', () => {
     const nobody = new SessionClient(`127.0.0.1:${port}`);
     await nobody.prepare();
     expect(nobody.isConnected).toBe(false);
-    expect(await failureOf(nobody.execute(GET, 500, false))).toMatchObject({ code: 'UNREACHABLE' });
+    expect(await failureOf(nobody.execute(GET, PATIENCE_MS, false))).toMatchObject({ code: 'UNREACHABLE' });
     nobody.close();
   });
 
@@ -164,9 +167,10 @@ describe('when a session breaks', () => {
 
   test('nobody there is told at once, and means not done', async () => {
     await server.close(0);
-    const startedAtMs = performance.now();
-    expect(await failureOf(ask(SET))).toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
-    expect(performance.now() - startedAtMs).toBeLessThan(3_000);
+    const failure = await beforeTimeout('the write fails', failureOf(ask(SET, LONG_TIMEOUT_MS)));
+    expect(failure).toMatchObject({ code: 'UNREACHABLE', outcome: 'not-done' });
+    // The connect timeout has the same code as a refused connection.
+    expect(failure).not.toBeInstanceOf(SilentAddress);
   });
 
   test('by its own closing, a write that was under way is unknown', async () => {
@@ -180,6 +184,7 @@ describe('when a session breaks', () => {
 
 describe('a request that is given up', () => {
   test('after its time, the outcome of a write is unknown', async () => {
+    await client.prepare();
     const failures = [failureOf(ask(SET, 50)), failureOf(ask(GET, 50))];
     expect(await failures[0]).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
     expect(String(await failures[0])).toContain('the write may or may not have been applied');
@@ -189,13 +194,13 @@ describe('a request that is given up', () => {
   test('before it was sent, is definitely not done', async () => {
     const abort = new AbortController();
     abort.abort();
-    expect(await failureOf(client.execute(SET, 5_000, false, abort.signal))).toMatchObject({ code: 'CANCELLED' });
+    expect(await failureOf(client.execute(SET, PATIENCE_MS, false, abort.signal))).toMatchObject({ code: 'CANCELLED' });
     expect(client.pending).toBe(0);
   });
 
   test('while it was under way, is unknown, and a late reply is not taken for another', async () => {
     const abort = new AbortController();
-    const failure = failureOf(client.execute(SET, 5_000, false, abort.signal));
+    const failure = failureOf(client.execute(SET, PATIENCE_MS, false, abort.signal));
     await arrive(1);
     abort.abort();
     expect(await failure).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
@@ -233,8 +238,6 @@ describe('a node that stops', () => {
     await arrive(1);
     cache.asked[0]?.resolve(MISS);
     await first;
-    const startedAtMs = performance.now();
-    await server.close(30_000);
-    expect(performance.now() - startedAtMs).toBeLessThan(10_000);
+    await beforeTimeout('the server has closed', server.close(LONG_TIMEOUT_MS));
   });
 });

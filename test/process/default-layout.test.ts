@@ -9,6 +9,7 @@ import { EXIT_RESTART } from '../../src/base/errors.js';
 import type { Child } from '../support/child.js';
 import { DCACHE } from '../support/process-cluster.js';
 import { NEEDS_LINUX } from '../support/requirements.js';
+import { beforeTimeout, LONG_TIMEOUT_MS } from '../support/wait-for.js';
 import { isAlive, portsInUse, takeDefaultPorts, useDefaultLayout } from './default-places.js';
 import { untilRedundant } from './ecc-scene.js';
 import { playScene } from './harness.js';
@@ -24,16 +25,16 @@ describe.sequential('the default layout', () => {
       await first.says('n1 listens on 127.0.0.1:7101, data in .dcache/raft/n1');
       await first.says('1 of 3 nodes up, 2 needed: run this in another terminal, or `');
 
-      const startedAtMs = performance.now();
-      const endpoints = ['--endpoints', '127.0.0.1:7101,127.0.0.1:7102', '--timeout', '100s'];
-      const refused = await scene.cli(['kv', 'set', 'fruit', 'cherry', ...endpoints]);
+      const endpoints = ['--endpoints', '127.0.0.1:7101,127.0.0.1:7102', '--timeout', `${LONG_TIMEOUT_MS}ms`];
+      const refused = await beforeTimeout(
+        'the write is refused',
+        scene.cli(['kv', 'set', 'fruit', 'cherry', ...endpoints]),
+      );
       expect(refused).toEqual({
         exitCode: 3,
         stdout: '',
         stderr: `error: 1 of 3 nodes up, 2 needed; down: n2, n3. Start one with the command that \`${DCACHE} cluster recover ${endpoints.slice(0, 2).join(' ')}\` shows\n`,
       });
-      // Far from the deadline of the request, however busy the machine is.
-      expect(performance.now() - startedAtMs).toBeLessThan(50_000);
 
       // Both at once: binding decides who gets which place.
       const others = ['second', 'third'].map((name) => scene.spawn(name, ['node', 'start', '--mode', 'raft']));

@@ -4,6 +4,8 @@
  */
 import { expect } from 'vitest';
 import { DcacheError } from '../../src/base/errors.js';
+import type { CallOptions } from '../../src/client/options.js';
+import { beforeTimeout, LONG_TIMEOUT_MS } from '../support/wait-for.js';
 import { eccScene, partitionOf, primaryOf, setAll, untilRedundant } from './ecc-scene.js';
 import { readAll, getText, setText, type Answer, type Scene } from './harness.js';
 
@@ -37,18 +39,17 @@ eccScene(
     expect((await untilTheyKnow(scene)).stderr).toMatch(/^error: 2 of 5 nodes up, 3 needed/);
     for (const id of alive) {
       const client = scene.client(id);
-      const ask = (): Promise<string[]> =>
-        Promise.all(KEYS.map((key) => client.get(key).then(String, (error: DcacheError) => error.code)));
+      const ask = (call: CallOptions = {}): Promise<string[]> =>
+        Promise.all(KEYS.map((key) => client.get(key, call).then(String, (error: DcacheError) => error.code)));
       await scene.until(`the leases of ${id} are over`, async () => {
         const answers = await ask();
         return !answers.some((answer, i) => answer === valueOf(KEYS[i] ?? ''));
       });
-      const askedAtMs = performance.now();
-      const failures = await ask();
+      const call = { timeoutMs: LONG_TIMEOUT_MS };
+      const failures = await beforeTimeout('the reads are refused', ask(call));
       expect(new Set(failures)).toEqual(new Set(['NOT_ENOUGH_NODES']));
-      const refused = client.set('key 1', 'new');
+      const refused = beforeTimeout('the write is refused', client.set('key 1', 'new', call));
       await expect(refused).rejects.toMatchObject({ code: 'NOT_ENOUGH_NODES', outcome: 'not-done' });
-      expect(performance.now() - askedAtMs).toBeLessThan(5_000); // the clients would wait for ten seconds
     }
     await scene.until('the status has heard both', async () => {
       const status = await scene.cli(['cluster', 'status', '--endpoints', scene.planOf('n2').client]);

@@ -39,13 +39,26 @@ scene('a leader stopped under load hands over, exits with 0, and no write is los
   expect(found).toEqual([...acknowledged.values()]);
 });
 
-scene('a stopping leader does not leave before there is another one', async (scene) => {
-  // Nobody is missed for six seconds: whoever leads before that was asked to.
-  await scene.startAll({ 'election-ticks': '120' });
-  const leader = await scene.leader();
-  const others = [...scene.plans.keys()].filter((id) => id !== leader);
-  const stoppedAtMs = performance.now();
-  scene.node(leader).signal('SIGTERM');
-  await scene.leader(...others);
-  expect(performance.now() - stoppedAtMs).toBeLessThan(6_000);
+scene('a stopping leader transfers leadership, so that no follower waits for its election timeout', async (scene) => {
+  // The followers' election timeout is twice the deadline below, so they campaign only if n1 tells them to.
+  const followers = ['n2', 'n3'];
+  const electionTimeoutMs = 300_000;
+  const patient = {
+    'tick-ms': '50',
+    'election-ticks': `${electionTimeoutMs / 50}`,
+    'hang-ms': `${2 * electionTimeoutMs}`,
+  };
+  await scene.plan(...scene.founders);
+  await Promise.all([
+    scene.start('n1', { 'election-ticks': '120' }),
+    ...followers.map((id) => scene.start(id, patient)),
+  ]);
+  await scene.untilServing();
+  expect(await scene.leader()).toBe('n1');
+  scene.node('n1').signal('SIGTERM');
+  await scene.until(
+    'a follower leads',
+    async () => (await scene.status('n2'))?.nodes.some(({ nodeId, role }) => role === 'leader' && nodeId !== 'n1'),
+    electionTimeoutMs / 2,
+  );
 });

@@ -5,6 +5,7 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { asDcacheError, type Outcome } from '../../src/base/errors.js';
+import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from './wait-for.js';
 import type { KvInput } from '../checker/kv-model.js';
 import { RedisAsker } from './redis-asker.js';
 import { endOfReply } from './redis-socket.js';
@@ -76,7 +77,9 @@ test.each<[string, string, Outcome]>([
 ])('%s: the write is sent once, and its outcome told', async (_name, reply, outcome) => {
   const seen: string[] = [];
   const asker = askerOf(await port(() => reply, seen));
-  expect(await outcomeOf(asker.ask('k', APPEND, { timeoutMs: 200 }))).toBe(outcome);
+  const timeoutMs = reply === SILENT ? 200 : LONG_TIMEOUT_MS;
+  expect(await beforeTimeout('the write fails', outcomeOf(asker.ask('k', APPEND, { timeoutMs })))).toBe(outcome);
+  await waitFor('the write has arrived', () => seen.length > 0);
   expect(seen).toEqual(['APPEND k b']);
 });
 

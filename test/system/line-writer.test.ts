@@ -2,9 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LineWriter } from '../../src/system/line-writer.js';
 import { NEEDS_DEV_FULL } from '../support/requirements.js';
+import { LONG_TIMEOUT_MS, PATIENTLY } from '../support/wait-for.js';
 
 let folder: string;
 const open: number[] = [];
@@ -37,7 +38,7 @@ test('lines come out whole and in order', async () => {
   const writer = new LineWriter(opened(path, 'a'));
   const lines = Array.from({ length: 500 }, (_, i) => `line ${i} äöü\n`);
   for (const line of lines) writer.write(line);
-  await writer.flush(5_000);
+  await writer.flush(LONG_TIMEOUT_MS);
   expect(readFileSync(path, 'utf8')).toBe(lines.join(''));
 });
 
@@ -48,7 +49,7 @@ test('flushSync writes what waits before it returns', async () => {
   writer.write('waiting\n');
   writer.flushSync();
   expect(readFileSync(path, 'utf8')).toContain('waiting\n');
-  await writer.flush(5_000);
+  await writer.flush(LONG_TIMEOUT_MS);
   expect(readFileSync(path, 'utf8').split('\n').sort()).toEqual(['', 'under way', 'waiting']);
 });
 
@@ -68,10 +69,10 @@ describe('a reader that hangs', () => {
       }
     }, 1);
     let received = '';
-    await writer.flush(5_000);
+    await writer.flush(LONG_TIMEOUT_MS);
     writer.write('afterwards\n');
-    await writer.flush(5_000);
-    await expect.poll(() => received, { timeout: 5_000 }).toContain('afterwards\n');
+    await writer.flush(LONG_TIMEOUT_MS);
+    await expect.poll(() => received, PATIENTLY).toContain('afterwards\n');
     clearInterval(drain);
     const notice = /\{"level":"warn".*"lostLines":(\d+).*\}\n/.exec(received);
     const survived = received.split('\n').filter((text) => text.startsWith('xxx')).length;
@@ -83,10 +84,26 @@ describe('a reader that hangs', () => {
     const { writeEnd } = pipe();
     const writer = new LineWriter(writeEnd);
     for (let i = 0; i < 1000; i++) writer.write(`${'x'.repeat(1023)}\n`);
-    const startedAt = performance.now();
-    await writer.flush(100);
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const onFlushed = vi.fn();
+    void writer.flush(100).then(onFlushed);
+    await vi.advanceTimersByTimeAsync(99);
+    expect(onFlushed).not.toHaveBeenCalled();
+    await vi.advanceTimersByTimeAsync(1);
+    expect(onFlushed).toHaveBeenCalled();
+
+    // The pauses of flushSync are added up instead of being waited for.
+    let pausedMs = 0;
+    const wait = vi.spyOn(Atomics, 'wait').mockImplementation((_cells, _index, _value, ms = Infinity) => {
+      pausedMs += ms;
+      if (pausedMs > 10_000) throw new Error('flushSync does not give up');
+      return 'timed-out';
+    });
+    onTestFinished(() => wait.mockRestore());
     writer.flushSync();
-    expect(performance.now() - startedAt).toBeLessThan(10_000);
+    expect(pausedMs).toBeGreaterThan(0);
+    expect(pausedMs).toBeLessThanOrEqual(500);
   });
 });
 
@@ -95,11 +112,11 @@ describe('a disk that is full', NEEDS_DEV_FULL, () => {
   test('costs lines but stops neither the writer nor flushSync', async () => {
     const writer = new LineWriter(opened('/dev/full', 'w'));
     writer.write('a\n');
-    await expect(writer.flush(5_000)).resolves.toBeUndefined();
+    await expect(writer.flush(LONG_TIMEOUT_MS)).resolves.toBeUndefined();
     writer.write('b\n');
     writer.write('c\n');
     expect(() => writer.flushSync()).not.toThrow();
-    await expect(writer.flush(5_000)).resolves.toBeUndefined();
+    await expect(writer.flush(LONG_TIMEOUT_MS)).resolves.toBeUndefined();
   });
 
   test('is made up for, once there is room, by the number of lines that it cost', async () => {
@@ -108,13 +125,13 @@ describe('a disk that is full', NEEDS_DEV_FULL, () => {
     const writer = new LineWriter(fd);
     for (const line of ['a\n', 'b\n', 'c\n']) {
       writer.write(line);
-      await writer.flush(5_000);
+      await writer.flush(LONG_TIMEOUT_MS);
     }
     // The same descriptor number now leads to a file that takes what it is given.
     closeSync(fd);
     expect(openSync(path, 'a')).toBe(fd);
     writer.write('d\n');
-    await writer.flush(5_000);
+    await writer.flush(LONG_TIMEOUT_MS);
     expect(readFileSync(path, 'utf8')).toMatch(/^\{.*"lostLines":3,.*\}\nd\n$/);
   });
 });

@@ -18,7 +18,7 @@ const SCREENS = [
 
 // Skipped without a Chromium, which is no package of this project.
 describe('the page in a browser', NEEDS_BROWSER, () => {
-  it.each(SCREENS)('has drawn its plots: $name', { timeout: 60_000 }, async ({ size, dark, bar, ground }) => {
+  it.each(SCREENS)('has drawn its plots: $name', async ({ size, dark, bar, ground }) => {
     const folder = mkdtempSync(join(tmpdir(), 'dcache-test-'));
     try {
       writeFileSync(join(folder, 'page.html'), renderPage([{ file: 'run.json', report: sampleRun() }]));

@@ -57,11 +57,12 @@ test('strings come as they are, whatever their length, and the connection is clo
 });
 
 test('times to live are what is left, within what dcache takes', async () => {
+  const startedAtMs = performance.now();
   const { records } = await load(
     await redisWith({ a: { value: 'v', ttlMs: 60_000 }, b: { value: 'v', ttlMs: 1e15 }, c: { value: 'v' } }),
   );
   const [a, b, c] = records.map(({ ttlMs }) => ttlMs ?? Infinity);
-  expect(a).toBeGreaterThan(50_000);
+  expect(a).toBeGreaterThanOrEqual(60_000 - Math.ceil(performance.now() - startedAtMs));
   expect(a).toBeLessThanOrEqual(60_000);
   expect(b).toBeLessThan(1e13);
   expect(c).toBe(Infinity);

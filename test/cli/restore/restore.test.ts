@@ -14,9 +14,10 @@ import { commandHere, type CommandResult } from '../../support/command-here.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { request } from '../../support/redis-socket.js';
 import { encodeLibraries } from '../../../src/redis/dump/dump-functions.js';
+import { PATIENCE_MS } from '../../support/until.js';
 
 const LATER_MS = Date.now() + 3_600_000;
-const SOON = { timeout: 20_000, interval: 10 };
+const POLL_OFTEN = { timeout: PATIENCE_MS, interval: 10 };
 
 let cluster: ProcessCluster;
 let target: Redis;
@@ -108,7 +109,7 @@ for (const [name, program] of Object.entries({ redis7, ...NEWER_SERVERS })) {
     await run(source, [...WRITES, ...expiring.map((each) => `hpexpireat ${each.replace(' ', ` ${LATER_MS} `)}`)]);
     await source.function('LOAD', `#!lua name=lib\nredis.register_function('one', function() return '${name}' end)`);
     await source.bgrewriteaof();
-    await expect.poll(() => source.info('persistence'), SOON).toContain('aof_rewrite_in_progress:0');
+    await expect.poll(() => source.info('persistence'), POLL_OFTEN).toContain('aof_rewrite_in_progress:0');
     await run(source, ['rpush list c', 'srem set 1', 'select 9', 'incr n', 'select 0', 'save']);
     const [, directory = ''] = (await source.call('config', 'get', 'dir')) as string[];
     const [rdb, aof] = [join(directory, 'dump.rdb'), join(directory, 'appendonlydir')];
@@ -279,7 +280,7 @@ test('a restore survives the death of a node', async () => {
   const keys = 10_000;
   const sets = Array.from({ length: keys }, (_, i) => `\x02\x05${keys + i}\x01\x01m`);
   const restoring = expectExit(0, ['restore', fileOf(rdbOf(sets))]);
-  await expect.poll(() => target.dbsize(), SOON).toBeGreaterThan(0);
+  await expect.poll(() => target.dbsize(), POLL_OFTEN).toBeGreaterThan(0);
   cluster.node('n3').signal('SIGKILL');
   await restoring;
   expect(await target.dbsize()).toBe(keys);

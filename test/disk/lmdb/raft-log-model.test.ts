@@ -79,7 +79,7 @@ function execute(it: Step, model: MemoryRaftLog, logs: readonly RaftLog[]): void
   }
 }
 
-test('the lmdb log reads like the plain one after any history', { timeout: 120_000 }, async () => {
+test('the lmdb log reads like the plain one after any history', async () => {
   const root = mkdtempSync(join(tmpdir(), 'dcache-log-'));
   let folders = 0;
   await fc.assert(

@@ -139,10 +139,10 @@ describe('wrong bytes', () => {
 });
 
 describe('silence', () => {
-  const QUICK = { ...FAST, keepaliveMs: 10, greetingMs: 60 };
+  const QUICK = { ...FAST, keepaliveMs: 10 };
 
   test('a stranger that says nothing is hung up on', async () => {
-    const a = await LinkPeer.open(linkSelf('n1'), QUICK);
+    const a = await LinkPeer.open(linkSelf('n1'), { ...QUICK, greetingMs: 60 });
     const end = HandEnd.dial(a.address);
     await waitFor('the connection ends', () => end.closed);
     expect(a.counted('dataLinkFaults')).toEqual({ silent: 1 });
@@ -156,7 +156,7 @@ describe('silence', () => {
   });
 
   test('a peer that answers no pings is given up where it is heard', async () => {
-    const a = await LinkPeer.open(linkSelf('n1'), { ...QUICK, greetingMs: FAST.greetingMs });
+    const a = await LinkPeer.open(linkSelf('n1'), QUICK);
     const end = await (await HandSpeaker.open(a)).next();
     await waitFor('it is given up', () => a.events.length >= 2);
     expect(a.events.slice(0, 2)).toEqual(['incoming n2/22', 'incoming n2/22']);

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
-import { waitFor } from '../../support/wait-for.js';
+import { beforeTimeout, LONG_TIMEOUT_MS, waitFor } from '../../support/wait-for.js';
 import { closeAll, HandServer, linkSelf, nodeId } from '../data/link-peer.js';
 import { handshakeFrame } from '../../../src/net/handshake.js';
 import { AskedNode, Asker, closeNodes } from './asked-node.js';
@@ -231,9 +231,7 @@ describe('a node that stops', () => {
 
   test('does not wait for links on which nothing is asked', async () => {
     const { node } = await linked();
-    const startedAtMs = performance.now();
-    await node.forwardingServer.close(60_000);
-    expect(performance.now() - startedAtMs).toBeLessThan(30_000);
+    await beforeTimeout('the server has closed', node.forwardingServer.close(LONG_TIMEOUT_MS));
   });
 });
 
