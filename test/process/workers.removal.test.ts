@@ -1,0 +1,77 @@
+/** Tests that the removal of a machine with workers can be completed after the Raft leader has died during it. */
+import { expect } from 'vitest';
+import type { ClusterReport } from '../../src/reports/cluster-report.js';
+import { machineOf } from '../../src/reports/status/machines.js';
+import { placesLeft } from '../../src/reports/status/node-places.js';
+import { UNHURRIED } from '../kv-conformance/processes.js';
+import { eccScene, setAll, untilRedundant } from './ecc-scene.js';
+import { readAll, type Scene } from './harness.js';
+
+const KEYS = Array.from({ length: 500 }, (_, i) => `fruit:${i}`);
+const valueOf = (key: string): string => key.padEnd(2_000, '.');
+const workersOf = (machine: string): string[] => [machine, `${machine}-w2`];
+const membersOf = ({ nodes }: ClusterReport): string[] => nodes.map(({ nodeId }) => nodeId).sort();
+
+/** Waits until the workers of these machines all hold shards, and each group is in sync on three machines. */
+function untilSpread(scene: Scene, machines: readonly string[]): Promise<ClusterReport> {
+  return scene.until(`the groups are spread over ${machines.join(', ')}`, async () => {
+    const report = await untilRedundant(scene, machines[0]);
+    const machineById = new Map(report.nodes.map((node) => [node.nodeId, machineOf(node)]));
+    const isSpread = report.map?.groups.every(
+      ({ positions }) => new Set(positions.map(({ holder }) => machineById.get(holder))).size === 3,
+    );
+    return isSpread === true && machines.flatMap(workersOf).every((id) => placesLeft(report, id) > 0) && report;
+  });
+}
+
+eccScene(
+  'a machine whose removal a leader change interrupts stays a member, and leaves with its workers at the next request',
+  async (scene) => {
+    // The rate limit keeps the removal in progress for many seconds, however fast the machine is.
+    await scene.startAll({ ...UNHURRIED.ecc, 'recovery-rate': '64kb' });
+    await untilSpread(scene, scene.founders);
+    await setAll(
+      scene,
+      scene.client(),
+      KEYS.map((key) => [key, valueOf(key)]),
+    );
+    const before = await untilSpread(scene, scene.founders);
+    const leader = await scene.leader();
+    const survivors = scene.founders.filter((id) => id !== leader);
+    const [asked = '', leaving = ''] = survivors;
+    const held = (report: ClusterReport): number => placesLeft(report, ...workersOf(leaving));
+    // Rebalancing also moves shard positions, but only a removal takes a machine below its share.
+    const fairShare = placesLeft(before, ...membersOf(before)) / scene.founders.length;
+    const remove = ['cluster', 'remove', leaving, '--endpoints'];
+
+    // The command knows only the leader, so it cannot repeat its request to the next one.
+    const interrupted = scene.cli([...remove, scene.planOf(leader).client, '--timeout', '5m']);
+    await scene.until(`a shard position has moved away from ${leaving}`, async () => {
+      const report = await scene.status(asked);
+      return report !== undefined && held(report) < Math.min(held(before), fairShare);
+    });
+    // A frozen supervisor restarts no worker, and its open channels keep them from handing over.
+    scene.node(leader).signal('SIGSTOP');
+    for (const node of before.nodes) if (machineOf(node) === leader) process.kill(node.pid, 'SIGKILL');
+    await scene.node(leader).kill();
+    await scene.leader(...survivors);
+    const { exitCode, stderr } = await interrupted;
+    expect([exitCode, stderr]).toEqual([4, expect.stringContaining('may or may not have been applied')]);
+    const during = await scene.untilServing(...survivors);
+    expect(membersOf(during)).toEqual(membersOf(before));
+    expect(held(during)).toBeGreaterThan(0);
+    expect(await readAll(scene, scene.client(...survivors), KEYS)).toEqual(KEYS.map(valueOf));
+
+    await scene.start(leader);
+    await untilRedundant(scene, asked);
+    const repeated = await scene.cli([...remove, scene.planOf(asked).client, '--timeout', '5m']);
+    expect(repeated.exitCode, repeated.stderr).toBe(0);
+    await scene.node(leaving).kill();
+    const staying = scene.founders.filter((id) => id !== leaving);
+    const after = await untilSpread(scene, staying);
+    expect(membersOf(after)).toEqual(staying.flatMap(workersOf));
+    expect(held(after)).toBe(0);
+    expect(await readAll(scene, scene.client(...staying), KEYS)).toEqual(KEYS.map(valueOf));
+  },
+  { mode: 'ecc', nodes: 4, code: { k: 2, m: 1 }, workers: 2 },
+);
