@@ -25,6 +25,7 @@ export const LONG = [
   'redis-clients/bad-input',
   'redis-clients/cluster-clients',
   'redis-clients/cluster-state',
+  'redis-clients/concurrent-writers',
   'redis-clients/consumers',
   'redis-clients/cross-partition',
   'redis-clients/databases',

@@ -18,10 +18,11 @@ import { type Command, CommandError, isTimeSliced, type RepeatedElements, usesSc
 import type { BatchedCall } from './command-batch.js';
 import { runDirect } from './direct-command.js';
 import { checkElementSizes } from './element-size.js';
+import type { Handler } from './handler.js';
 import { LoneCommand } from './lone-command.js';
 import { forEachKey } from './multi-key.js';
 import { possibleRetries } from './program-retries.js';
-import { scatterGather } from './scatter-gather.js';
+import { scatterGather, SourcesKeepChanging } from './scatter-gather.js';
 import { exceeds, isSplittable, runSplit } from './split-command.js';
 import type { AccessKind } from './write-order.js';
 
@@ -172,7 +173,7 @@ export class CommandCall implements BatchedCall {
     if (usesScatterGather(command) && !isSlicedRead) {
       // A read of one collection sees it at a single point in time.
       if (keys.length > 1) countFallback(client, 'gather');
-      return scatterGather(ask, handler, args, this.protocol);
+      return this.gather(ask, handler);
     }
     if (inSteps !== undefined && hasSteps()) {
       countFallback(client, 'elements');
@@ -181,6 +182,19 @@ export class CommandCall implements BatchedCall {
     if (!isTimeSliced(command) || !client.node.service.features.timeSlicing) return this.replyFor(replies);
     if (command.delivers !== undefined) return this.deliver(ask);
     return this.replyFor(await this.timeSliced(ask));
+  }
+
+  /** If writers defeat scatter-gather, a command on sorted sets is time-sliced, which makes them wait. */
+  private async gather(ask: Ask, handler: Handler): Promise<Reply> {
+    try {
+      return await scatterGather(ask, handler, this.args, this.protocol);
+    } catch (error) {
+      const maySlice = isTimeSliced(this.command) && this.client.node.service.features.timeSlicing;
+      if (!(error instanceof SourcesKeepChanging) || !maySlice || (await includeSet(ask, this.keys))) throw error;
+      const replies = await this.timeSliced(ask);
+      if (replies === 'tooLarge') throw error;
+      return this.replyFor(replies);
+    }
   }
 
   protected replyFor(replies: CommandReplies): Reply {
@@ -230,6 +244,12 @@ async function unlessFull(asked: Promise<CommandReplies>, hasSteps: () => boolea
 async function isTooLargeToFetch(ask: Ask, keys: readonly Uint8Array[]): Promise<boolean> {
   const answers = await forEachKey(keys, (key) => ask({ type: 'inspect', key }));
   return answers.some((answer) => answer.type === 'inspect' && answer.valueBytes > LIMITS.maxValueBytes);
+}
+
+/** Writes to a set do not wait for a time-sliced command, so they could restart it until its deadline. */
+async function includeSet(ask: Ask, keys: readonly Uint8Array[]): Promise<boolean> {
+  const answers = await forEachKey(keys, (key) => ask({ type: 'inspect', key }));
+  return answers.some((answer) => answer.type === 'inspect' && answer.of === 'set');
 }
 
 function firstReplyIn(replies: CommandReplies): Uint8Array | undefined {

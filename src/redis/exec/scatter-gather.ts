@@ -2,7 +2,11 @@
  * Runs a command that cannot execute where its keys are, because they are in different hash slots or it touches too
  * much data. The handler runs on this node. What it asks for and is not here yet counts as missing, and is fetched
  * before the handler runs again, until a run lacks nothing. The command is therefore not atomic, but each collection is
- * read at a single point in time, and a stored result is written atomically.
+ * read at a single point in time.
+ *
+ * A result is stored only if all keys that were read are still unchanged; otherwise the command starts again. If the
+ * destination was read, the write itself is conditional on its version, so it never erases a write that it has not seen.
+ * This uses only requests that older nodes know.
  */
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
@@ -24,7 +28,15 @@ import {
   placeholderFor,
   type RequestOfType,
 } from '../../store/keyspace.js';
-import { ALWAYS, type FieldQuery, FOREVER, type GetRequest, type KeyRequest } from '../../store/requests.js';
+import {
+  ALWAYS,
+  type Condition,
+  type FieldQuery,
+  FOREVER,
+  type GetRequest,
+  type KeyRequest,
+  type SeenKey,
+} from '../../store/requests.js';
 import { MemoryFields } from '../../types/fields.js';
 import { putCollection } from '../collections/put-collection.js';
 import { joined, writtenInPieces } from '../resp/large-replies.js';
@@ -33,9 +45,22 @@ import { CommandError } from './command.js';
 import { type Handler, isPaced, remoteContext } from './handler.js';
 import { forEachKey } from './multi-key.js';
 import { Pace } from './pacing.js';
+import { ReadVersions } from './read-versions.js';
 
 /** The number of random buckets fetched at first. It doubles whenever they run out. */
 const FIRST_SAMPLES = 256;
+
+/** Each attempt reads all sources again, and a key that is written steadily defeats any number of them. */
+const MAX_ATTEMPTS = 3;
+
+export class SourcesKeepChanging extends CommandError {
+  constructor() {
+    super(
+      'TRYAGAIN the keys are too large for one atomic step, and changed while the result was computed; ' +
+        'nothing was changed. Retry when they are not being written',
+    );
+  }
+}
 
 /** Aborts a run that cannot get further without what it has asked for. */
 class NotFetched extends Error {}
@@ -52,6 +77,7 @@ interface Replacement {
 /**
  * @param ask Sends requests, once it is this command's turn to run.
  * @param handler Must either write nothing, set one string, or delete a key and then fill it.
+ * @throws SourcesKeepChanging
  */
 export async function scatterGather(
   ask: Ask,
@@ -60,20 +86,29 @@ export async function scatterGather(
   protocol: Protocol,
 ): Promise<Reply> {
   const pace = new Pace();
-  const keyspace = new GatheredKeyspace(ask, pace);
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const keyspace = new GatheredKeyspace(ask, pace);
+    const reply = await runUntilComplete(keyspace, pace, handler, args);
+    if (await keyspace.tryWrite()) return pace.through(writtenInPieces(reply, protocol));
+  }
+  throw new SourcesKeepChanging();
+}
+
+async function runUntilComplete(
+  keyspace: GatheredKeyspace,
+  pace: Pace,
+  handler: Handler,
+  args: readonly Buffer[],
+): Promise<Reply> {
   const context = remoteContext(keyspace);
   for (;;) {
-    let reply: Reply = null;
     try {
       const result = handler(context, args);
-      reply = isPaced(result) ? await pace.through(result) : result;
+      const reply = isPaced(result) ? await pace.through(result) : result;
+      if (keyspace.isComplete) return reply;
     } catch (error) {
       // An error may be due to a placeholder.
       if (keyspace.isComplete) throw error;
-    }
-    if (keyspace.isComplete) {
-      await keyspace.write();
-      return pace.through(writtenInPieces(reply, protocol));
     }
     await keyspace.fetch();
   }
@@ -82,6 +117,7 @@ export async function scatterGather(
 class GatheredKeyspace implements Keyspace {
   private readonly send: Ask;
   private readonly pace: Pace;
+  private readonly versions = new ReadVersions();
   private readonly answers = new LargeMap<KvAnswer | DcacheError>();
   private readonly collections = new Map<string, MemoryFields | DcacheError>();
   /** Random buckets of the one collection that a command samples, and how many of them this run has used. */
@@ -133,13 +169,25 @@ class GatheredKeyspace implements Keyspace {
     await forEachKey(fetches, (fetch) => fetch());
   }
 
-  async write(): Promise<void> {
-    if (this.replacement === undefined) return;
+  /** Stores the result, if there is one. Returns false, without any effect, if a key has changed since it was read. */
+  async tryWrite(): Promise<boolean> {
+    if (this.replacement === undefined) return true;
     const { key, of, fields, set } = this.replacement;
-    if (set !== undefined) return void (await this.send(set));
     const all = fields instanceof MemoryFields ? await this.pace.through(fields.all()) : (fields ?? []);
-    if (of === undefined || all.length === 0) await this.send({ type: 'delete', key, condition: ALWAYS });
-    else await putCollection(this.send, key, { of, fields: all, lifetime: FOREVER }, []);
+    const sources = await this.versions.tryValidate(this.send);
+    if (sources === undefined) return false;
+    const unchanged = sources.filter((source) => bytesEqual(source.key, key));
+    if (set !== undefined) {
+      const answer = await this.send({ ...set, condition: conditionFor(unchanged[0]) });
+      return answer.type === 'set' && answer.applied;
+    }
+    if (of !== undefined && all.length > 0)
+      return (await putCollection(this.send, key, { of, fields: all, lifetime: FOREVER }, unchanged)) !== undefined;
+    const deletion = { type: 'delete', key, condition: ALWAYS } as const;
+    const answer = await this.send(
+      unchanged.length === 0 ? deletion : { type: 'transaction', key, unchanged, requests: [deletion] },
+    );
+    return answer.type !== 'transaction' || answer.replies !== null;
   }
 
   /** Returns undefined for a write, and for a read that has not been fetched. */
@@ -175,8 +223,15 @@ class GatheredKeyspace implements Keyspace {
     return { ...answer, found: copy.value !== null, valueBytes: copy.value?.length ?? 0 };
   }
 
-  private async fetchAnswer(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
+  private async sendRead(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
     const answer = await this.send(request);
+    assert(answer.type === request.type || answer.type === 'pinned', 'a read is answered in kind');
+    this.versions.onRead(request.key, answer.version);
+    return answer;
+  }
+
+  private async fetchAnswer(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
+    const answer = await this.sendRead(request);
     if (answer.type !== 'pinned' || request.type !== 'get' || request.hash !== undefined) return answer;
     const value = await this.pace.through(joined(answer.value));
     this.largeStringBytes += value.length;
@@ -205,26 +260,32 @@ class GatheredKeyspace implements Keyspace {
     if (sample !== undefined) return sample;
     for (let left = Math.max(FIRST_SAMPLES, this.samples.length); left > 0; left--) {
       const hash = { ...query, at: Math.floor(Math.random() * SCAN_END) };
-      this.wanted.set(`sample ${left}`, async () => void this.samples.push(await this.send({ ...request, hash })));
+      this.wanted.set(`sample ${left}`, async () => void this.samples.push(await this.sendRead({ ...request, hash })));
     }
     throw new NotFetched();
   }
 
   /** The pages of a B-tree must be consistent with each other, so all are read together if they fit in one reply. */
   private async fieldsOf(key: Uint8Array, of: Collection): Promise<MemoryFields> {
-    const { send, pace } = this;
+    const { pace } = this;
     let answer: KvAnswer;
     try {
-      answer = await send({ type: 'get', key, hash: { type: 'all', of }, pin: true });
+      answer = await this.sendRead({ type: 'get', key, hash: { type: 'all', of }, pin: true });
     } catch (error) {
       if (asDcacheError(error).code !== 'VALUE_TOO_LARGE') throw error;
-      const page = (request: GetRequest): Promise<KvAnswer> => pace.pause().then(() => send(request));
+      const page = (request: GetRequest): Promise<KvAnswer> => pace.pause().then(() => this.sendRead(request));
       return pace.through(MemoryFields.of((await readInPages(page, key, of)).fields, key));
     }
     const all =
       answer.type === 'pinned' ? await pace.through(joined(answer.value)) : answer.type === 'get' && answer.value;
     return pace.through(MemoryFields.of(eachFieldIn(all || EMPTY_BYTES), key));
   }
+}
+
+/** Returns the condition that a key is as it was read, if it was read. */
+function conditionFor(seen: SeenKey | undefined): Condition {
+  if (seen === undefined) return ALWAYS;
+  return seen.version === 0 ? { type: 'absent' } : { type: 'version', version: seen.version };
 }
 
 function nameOf(request: RequestOfType<'get' | 'inspect'>): string {

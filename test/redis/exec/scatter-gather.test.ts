@@ -14,6 +14,7 @@ let asked: KvRequest[];
 
 beforeEach(() => {
   [store, asked] = [new CommandsOnAStore(), []];
+  store.cache.store.advanceTime(store.cache.nowMs);
   for (const line of [
     'rpush ids 1 2 3',
     'mset w1 30 w2 10 w3 20 name1 ann name2 ben text x',
@@ -86,6 +87,52 @@ test.each(['sunion s text', 'sunionstore t s ids', 'zunionstore y 2 z h1', 'sort
     expect(asked.filter(isWrite)).toEqual([]);
   },
 );
+
+/** Returns a sender before whose `nth` request another client runs a command. */
+function interruptedAt(nth: number, line: string): Ask {
+  return (request) => {
+    if (asked.length === nth) store.line(line);
+    return ask(request);
+  };
+}
+
+const MANY_MEMBERS = Array.from({ length: 700 }, (_, i) => `m${i}`).join(' ');
+
+test.each([
+  ['zunionstore k 2 k z', 'zadd k 1 a', 'zadd k 1 new', 'zscore k new', '$1 1'],
+  ['zrangestore k k 0 -1', 'zadd k 1 a', 'zadd k 1 new', 'zscore k new', '$1 1'],
+  ['geosearchstore k k fromlonlat 1 1 byradius 9 km', 'geoadd k 1 1 a', 'geoadd k 1 1 new', 'zcard k', ':2'],
+  ['sunionstore k k t', 'sadd k a', 'sadd k new', 'sismember k new', ':1'],
+  ['sunionstore k t k', `sadd k ${MANY_MEMBERS}`, 'sadd k new', 'sismember k new', ':1'],
+  ['sunionstore k k s', 'del k', 'sadd k new', 'sismember k new', ':1'],
+  ['sdiffstore k k s', 'sadd k a', 'sadd k new', 'sismember k new', ':1'],
+  ['sdiffstore k k t', 'del k', 'sadd k new', 'sismember k new', ':1'],
+  ['sort k by w* store k', 'rpush k 1 2', 'rpush k 3', 'llen k', ':3'],
+  ['bitop or k k text', 'set k a', 'setbit k 99 1', 'getbit k 99', ':1'],
+  ['bitop or k text k', 'del k', 'setbit k 99 1', 'getbit k 99', ':1'],
+])('%s keeps a write that arrives before any of its requests', async (line, setup, write, probe, expected) => {
+  for (let nth = 0; ; nth++) {
+    store.line('del k');
+    store.line(setup);
+    asked = [];
+    await gathered(line, interruptedAt(nth, write));
+    if (asked.length <= nth) return expect(nth).toBeGreaterThan(1);
+    expect(store.line(probe), `before request ${nth}`).toBe(expected);
+  }
+});
+
+test('a stored result misses no member that moves between its sources', async () => {
+  expect(await gathered('sunionstore out s t', interruptedAt(1, 'smove t s d'))).toBe(':4');
+});
+
+test('a storing command is refused without a write if a source keeps changing', async () => {
+  const busy: Ask = (request) => {
+    store.line(`sadd s new${asked.length}`);
+    return ask(request);
+  };
+  await expect(gathered('sunionstore out s t', busy)).rejects.toThrow(/^TRYAGAIN .* nothing was changed/);
+  expect(asked.filter(isWrite)).toEqual([]);
+});
 
 test('a failed read is not mistaken for a missing key', async () => {
   const failing: Ask = (request) =>

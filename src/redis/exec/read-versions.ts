@@ -1,0 +1,35 @@
+/** Records the versions of the keys that a command has read away from their owners, and checks that they are still current. */
+import { toLatin1 } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
+import type { Ask } from '../../service/ask.js';
+import { isStorableKey } from '../../store/request-checks.js';
+import type { SeenKey } from '../../store/requests.js';
+import { forEachKey } from './multi-key.js';
+
+export class ReadVersions {
+  private readonly versions = new LargeMap<number>();
+  private readonly keys: Uint8Array[] = [];
+  private isConsistent = true;
+
+  /** @param version 0 for a missing key. */
+  onRead(key: Uint8Array, version: number): void {
+    if (!isStorableKey(key)) return;
+    const name = toLatin1(key);
+    const earlier = this.versions.get(name);
+    if (earlier === undefined) {
+      this.versions.set(name, version);
+      this.keys.push(key);
+    } else if (earlier !== version) this.isConsistent = false;
+  }
+
+  /** Returns the current state of all keys, or undefined if a value has changed since it was first read. */
+  async tryValidate(ask: Ask): Promise<readonly SeenKey[] | undefined> {
+    if (!this.isConsistent) return undefined;
+    const current = await forEachKey(this.keys, async (key): Promise<SeenKey | undefined> => {
+      const answer = await ask({ type: 'inspect', key });
+      if (answer.type !== 'inspect' || answer.version !== this.versions.get(toLatin1(key))) return undefined;
+      return { key, version: answer.version, expiresAtMs: answer.expiresAtMs };
+    });
+    return current.every((seen) => seen !== undefined) ? current : undefined;
+  }
+}
