@@ -1,7 +1,7 @@
 /** Tests on real clusters that requests above the size of one atomic step lose no write of another client. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
-import { type Decoded, lastReply, pipeline } from '../support/redis-replies.js';
+import { type Decoded, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { SHAPES, startUnhurried } from './redis-cluster.js';
 
@@ -34,7 +34,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
         const reply = await lastReply(writer, write.replace('#', `${i}`));
         if (typeof reply === 'number') acknowledged.push(i);
         // On a slow machine, a write can reach its deadline while it waits for the key.
-        else expect(reply).toMatch(/^-TRYAGAIN /);
+        else expect(reply).toMatch(/^-(TRYAGAIN|ERR outcome unknown:) no reply within/);
       }
     };
     await Promise.all([repeat(), work.finally(() => (isRunning = false))]);
@@ -46,7 +46,35 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const storing = lastReply(client, 'ZUNIONSTORE z 1 z WEIGHTS 0.5');
     const added = await writeDuring(storing, 'ZADD z 1 new#');
     expect(await storing).toBeGreaterThanOrEqual(MEMBERS.length);
-    expect(await pipeline(client, ['ZCOUNT z 4 4', 'ZCOUNT z 0 1'])).toEqual([MEMBERS.length, added.length]);
+    expect(await lastReply(client, 'ZCOUNT z 4 4')).toBe(MEMBERS.length);
+    expect(await lastReply(client, 'ZRANGE z 0 1 BYSCORE')).toEqual(
+      expect.arrayContaining(added.map((i) => `new${i}`)),
+    );
+  });
+
+  const pushJobs = (count: number): Promise<Decoded[]> =>
+    pipeline(
+      client,
+      range(count).map((i) => `RPUSH q ${`${i}`.padEnd(10_000, '.')}`),
+    );
+  const jobNumbers = (reply: Decoded): number[] =>
+    scalarsOf(reply).flatMap((each) => (typeof each === 'string' && each.endsWith('.') ? Number.parseInt(each) : []));
+
+  test('consumers that run LRANGE and LTRIM in a transaction get each job once', async () => {
+    await pushJobs(125 * 2 * clients.length);
+    const take = (socket: RedisSocket): Promise<Decoded> =>
+      lastReply(socket, 'MULTI', 'LRANGE q 0 124', 'LTRIM q 125 -1', 'EXEC');
+    const taken = await Promise.all(clients.map(async (socket) => [await take(socket), await take(socket)]));
+    expect(jobNumbers(taken).sort((a, b) => a - b)).toEqual(range(125 * 2 * clients.length));
+  });
+
+  test('a transaction that reads and deletes a backlog loses no concurrent push', async () => {
+    await pushJobs(500);
+    const taking = lastReply(client, 'MULTI', 'LRANGE q 0 -1', 'DEL q', 'EXEC');
+    const pushed = await writeDuring(taking, 'RPUSH q #.');
+    const jobs = jobNumbers([await taking, await lastReply(client, 'LRANGE q 0 -1')]);
+    expect(jobs.slice(0, 500)).toEqual(range(500));
+    expect(jobs.slice(500).filter((job) => pushed.includes(job))).toEqual(pushed);
   });
 
   test.each([

@@ -49,21 +49,22 @@ export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnsw
 }
 
 /**
- * Works like `runCommands`, in time slices. The replies of consumer commands are bounded by the delivery quota instead.
+ * Works like `runCommands`, in time slices and with larger replies.
  */
 export function* runCommandsTimeSliced(run: ListRun, list: CommandList<Buffer>): Paced<ScriptAnswer> {
   try {
     if (isOutdated(run, list)) return { encodedReply: encodeReplies('changed'), isStopped: false };
-    // A lone command has no other way to read a collection that is too large to fetch.
-    const mostBytes = list.commands.length === 1 ? LIMITS.maxDeliveredBytes : LIMITS.maxTransactionBytes;
-    let bytes = 0;
+    let [bytes, bytesAtPause] = [0, 0];
     const replies: Uint8Array[] = [];
     for (const words of list.commands) {
       const reply = scriptReply(run, words) ?? (yield* run.executor.executePaced(words));
       bytes += replyBytes(reply);
-      if (bytes > mostBytes + run.executor.quota.bytes + run.largeBytes()) return tooLarge();
+      if (bytes > LIMITS.maxDeliveredBytes + run.executor.quota.bytes + run.largeBytes()) return tooLarge();
       replies.push(writtenReply(yield* writtenInPieces(reply, list.protocol), list.protocol));
-      if (replies.length % COMMANDS_A_SLICE === 0) yield;
+      if (replies.length % COMMANDS_A_SLICE === 0 || bytes - bytesAtPause > LIMITS.maxTransactionBytes) {
+        bytesAtPause = bytes;
+        yield;
+      }
     }
     return { ...answerOf(replies, LIMITS.maxValueBytes), events: run.executor.events ?? [] };
   } catch (error) {

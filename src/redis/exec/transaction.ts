@@ -2,6 +2,7 @@
  * Executes the commands and scripts that MULTI has queued atomically. Without WATCH, a transaction that is too large for
  * that, or that spans hash slots at the Redis Cluster port, runs in order instead.
  */
+import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_A_PIECE } from '../../base/paced.js';
@@ -13,7 +14,7 @@ import type { CommandReplies, WatchedKey } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { executeAtomically } from './atomic-commands.js';
 import { countFallback, spansPartitions } from './atomicity.js';
-import { CommandError, crossSlot, mustBeBarrier } from './command.js';
+import { CommandError, crossSlot, isTimeSliced, mustBeBarrier } from './command.js';
 import { databaseBehind } from './database-number.js';
 import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
 import { keysAmong } from './key-arguments.js';
@@ -144,7 +145,7 @@ async function tryAtomically(
         ask,
         keys,
         { watched, commands, readsOnly },
-        retriesFor(client, sent, watched.length > 0),
+        retriesFor(client, sent, watched.length > 0, areTogether),
       ).then(asOutcome);
     });
   } catch (error) {
@@ -208,12 +209,25 @@ async function repliesOf(client: RedisClient, steps: readonly Step[], ofSent: re
 }
 
 /** Only the transactions of consumers are retried. Without WATCH, one whose pops are too large runs command by command instead of popping less. */
-function retriesFor({ node }: RedisClient, steps: readonly Step[], isWatched: boolean): Retries {
+function retriesFor({ node }: RedisClient, steps: readonly Step[], isWatched: boolean, areTogether: boolean): Retries {
   const kinds = new Set(steps.flatMap(({ queued }) => (writes(queued) ? (queued.command.delivers ?? []) : [])));
   if (steps.some(({ queued, listed }) => listed !== undefined && isEval(queued))) kinds.add('upToCount');
   // Nodes that know no delivery limits cannot run a transaction in time slices either.
-  if (kinds.size === 0 || !possibleRetries(node.service).mayLimit) return NO_RETRIES;
+  if (!possibleRetries(node.service).mayLimit) return NO_RETRIES;
+  if (kinds.size === 0) return { maySlice: areTogether && consumesRanges(steps), mayLimit: false };
   return { maySlice: true, mayLimit: isWatched || !kinds.has('wholeCount') };
+}
+
+/**
+ * Returns whether a transaction reads and writes, like LRANGE with LTRIM, and uses only lists, sorted sets and streams.
+ * Their writers wait for a time-sliced transaction, whereas those of other types could restart it until its deadline.
+ */
+function consumesRanges(steps: readonly Step[]): boolean {
+  // A command with several keys, such as ZUNION, may also read sets.
+  const typed = steps.filter(({ queued, keys }) => isTimeSliced(queued.command) && keys?.length === 1);
+  if (typed.every(({ queued }) => writes(queued)) || !steps.some(({ queued }) => writes(queued))) return false;
+  const names = new Set(typed.flatMap(({ keys = [] }) => keys.map(toLatin1)));
+  return steps.every(({ keys = [], listed }) => listed === undefined && keys.every((key) => names.has(toLatin1(key))));
 }
 
 /** Runs the commands as outside a transaction: requests for the same key stay in order, and others run concurrently. */
