@@ -47,6 +47,9 @@ export function kindOf({ flags, group }: Command): AccessKind {
   return flags.includes('denyoom') ? 'push' : 'pop';
 }
 
+/** Combining sorted sets of this total size takes about a second. */
+const MAX_HELD_BYTES = 4 * LIMITS.maxTransactionBytes;
+
 const NOT_WATCHED: readonly WatchedKey[] = [];
 
 /** One command on its way to the node that owns its keys. */
@@ -190,7 +193,7 @@ export class CommandCall implements BatchedCall {
       return await scatterGather(ask, handler, this.args, this.protocol);
     } catch (error) {
       const maySlice = isTimeSliced(this.command) && this.client.node.service.features.timeSlicing;
-      if (!(error instanceof SourcesKeepChanging) || !maySlice || (await includeSet(ask, this.keys))) throw error;
+      if (!(error instanceof SourcesKeepChanging) || !maySlice || !(await mayHoldWriters(ask, this.keys))) throw error;
       const replies = await this.timeSliced(ask);
       if (replies === 'tooLarge') throw error;
       return this.replyFor(replies);
@@ -246,10 +249,15 @@ async function isTooLargeToFetch(ask: Ask, keys: readonly Uint8Array[]): Promise
   return answers.some((answer) => answer.type === 'inspect' && answer.valueBytes > LIMITS.maxValueBytes);
 }
 
-/** Writes to a set do not wait for a time-sliced command, so they could restart it until its deadline. */
-async function includeSet(ask: Ask, keys: readonly Uint8Array[]): Promise<boolean> {
-  const answers = await forEachKey(keys, (key) => ask({ type: 'inspect', key }));
-  return answers.some((answer) => answer.type === 'inspect' && answer.of === 'set');
+/** Returns whether a storing command that is time-sliced on these keys would end before their writers' deadlines. */
+async function mayHoldWriters(ask: Ask, keys: readonly Uint8Array[]): Promise<boolean> {
+  let bytes = 0;
+  for (const answer of await forEachKey(keys, (key) => ask({ type: 'inspect', key }))) {
+    // Writes to a set do not wait, and each of them would restart the command.
+    if (answer.type !== 'inspect' || answer.of === 'set') return false;
+    bytes += answer.valueBytes;
+  }
+  return bytes <= MAX_HELD_BYTES;
 }
 
 function firstReplyIn(replies: CommandReplies): Uint8Array | undefined {
