@@ -19,6 +19,7 @@ export default defineConfig({
     // For what hangs: a busy machine may take ten times as long as a quiet one.
     testTimeout: 600_000,
     hookTimeout: 600_000,
+    expect: { poll: { timeout: 300_000 } },
     // One more than there are cores on a small machine, since tests wait a part of their time.
     maxWorkers: 3,
     // Scenes with real processes could run side by side within a file as well (`--maxConcurrency 5`, where there are many cores). On two, nodes
