@@ -2,7 +2,6 @@ import { connect, type ClientHttp2Session, type Settings } from 'node:http2';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createGrpcServer } from '../../src/grpc/channel.js';
 import { bindGrpcServer, closeGrpcServer } from '../../src/grpc/server-connections.js';
-import { PATIENTLY } from '../support/wait-for.js';
 
 const MIB = 1024 * 1024;
 
@@ -26,6 +25,6 @@ describe('what a client may send before the server has taken it', () => {
   });
 
   test('and on the whole connection', async () => {
-    await expect.poll(() => session.state.remoteWindowSize, PATIENTLY).toBe(MIB);
+    await expect.poll(() => session.state.remoteWindowSize).toBe(MIB);
   });
 });

@@ -8,7 +8,6 @@ import { DcacheError } from '../../src/base/errors.js';
 import { Access } from '../../src/service/access.js';
 import type { ShownKey } from '../../src/reports/key-lookup.js';
 import { recordingLogger } from '../support/recording-logger.js';
-import { PATIENTLY } from '../support/wait-for.js';
 
 const servers: HttpServer[] = [];
 const logger = recordingLogger();
@@ -232,7 +231,7 @@ describe('close', () => {
           }),
       });
     });
-    await expect.poll(() => servers.length, PATIENTLY).toBe(1);
+    await expect.poll(() => servers.length).toBe(1);
     const [server] = servers.splice(0);
     if (server === undefined) throw new Error('the server has not started');
     const response = get(server, '/metrics');

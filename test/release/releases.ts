@@ -1,6 +1,6 @@
 /**
- * Lists the earlier releases that this build stays compatible with, and their programs, which bin/test-release.mjs has
- * installed.
+ * Lists the earlier releases that this build stays compatible with, and their programs, which bin/tooling/releases.mjs
+ * has installed.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -20,7 +20,7 @@ import type { PortGuard } from '../../src/security/port-guard.js';
 import type { Identity } from '../../src/service/access.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { TestAuthority } from '../support/certificates.js';
-import { PATIENTLY, waitFor } from '../support/wait-for.js';
+import { waitFor } from '../support/wait-for.js';
 
 const PROTOCOL: PortProtocol = { protocols: [], refusal: 'this port requires TLS' };
 
@@ -170,7 +170,7 @@ describe('a port with certificates', () => {
     expect(await ask(nodes.dialer, port)).toBe('proven n1');
     expect(await ask(client({ ca, ...(await authority.sign('shop')) }), port)).toMatch(/^error|^closed/);
     expect(await ask(client({ ca }), port)).toMatch(/^error|^closed/);
-    await expect.poll(() => refused, PATIENTLY).toEqual(['not-a-node', 'not-a-node']);
+    await expect.poll(() => refused).toEqual(['not-a-node', 'not-a-node']);
   });
 
   test('refuses certificates of another authority, and those that have ended', async () => {
@@ -182,7 +182,7 @@ describe('a port with certificates', () => {
     expect(await ask(client({ ca, ...(await authority.sign('n1', { isNode: true, days: -1 })) }), port)).toMatch(
       /^error|^closed/,
     );
-    await expect.poll(() => refused, PATIENTLY).toEqual(['certificate', 'certificate']);
+    await expect.poll(() => refused).toEqual(['certificate', 'certificate']);
   });
 
   test('is refused by whoever trusts another authority, or looks for another name', async () => {
@@ -256,7 +256,7 @@ describe('while a cluster changes to TLS', () => {
     const old = await open({
       watch: (onConnection) => (socket) => onConnection(socket, { node: 'believed', certificateName: undefined }),
     });
-    await expect.poll(() => ask(changing.dialer, old), PATIENTLY).toBe('believed -');
+    await expect.poll(() => ask(changing.dialer, old)).toBe('believed -');
   });
 
   test('a node of a release without TLS is never sent any', async () => {
@@ -271,7 +271,7 @@ describe('while a cluster changes to TLS', () => {
     const changed = security(await withCertificates('n1'));
     const port = await open(changed.guardNodes({ ...PROTOCOL, refusal: '' }));
     const changing = security(await withCertificates('n2', true), 1);
-    await expect.poll(() => ask(changing.dialer, port), PATIENTLY).toBe('proven n2');
+    await expect.poll(() => ask(changing.dialer, port)).toBe('proven n2');
   });
 });
 

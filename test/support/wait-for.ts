@@ -8,9 +8,6 @@ const POLL_MS = 1;
 /** A timeout or grace period that outlasts every wait in this file, so that its expiry cannot make a test pass. */
 export const LONG_TIMEOUT_MS = LIMITS.maxRequestTimeoutMs;
 
-/** Options for `expect.poll`, whose default timeout of one second is too short for a busy machine. */
-export const PATIENTLY = { timeout: PATIENCE_MS };
-
 /** Resolves once `condition` holds. The condition must stay true, because polling can miss a transient state. */
 export async function waitFor(what: string, condition: () => boolean): Promise<void> {
   const deadlineMs = nowMs() + PATIENCE_MS;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LineWriter } from '../../src/system/line-writer.js';
 import { NEEDS_DEV_FULL } from '../support/requirements.js';
-import { LONG_TIMEOUT_MS, PATIENTLY } from '../support/wait-for.js';
+import { LONG_TIMEOUT_MS } from '../support/wait-for.js';
 
 let folder: string;
 const open: number[] = [];
@@ -72,7 +72,7 @@ describe('a reader that hangs', () => {
     await writer.flush(LONG_TIMEOUT_MS);
     writer.write('afterwards\n');
     await writer.flush(LONG_TIMEOUT_MS);
-    await expect.poll(() => received, PATIENTLY).toContain('afterwards\n');
+    await expect.poll(() => received).toContain('afterwards\n');
     clearInterval(drain);
     const notice = /\{"level":"warn".*"lostLines":(\d+).*\}\n/.exec(received);
     const survived = received.split('\n').filter((text) => text.startsWith('xxx')).length;

@@ -1,6 +1,5 @@
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { PATIENTLY } from '../../support/wait-for.js';
 import { runLap, type Lap, type LapResult } from './lap.js';
 import { RequestBatch, type RequestShape } from './request-batch.js';
 
@@ -72,7 +71,7 @@ describe('a lap', () => {
     const { port, sockets } = await systemThatSays('', SETS);
     const lap = lapOn([port], SETS);
     const closed = expect(lap).rejects.toThrow(`127.0.0.1:${port} has closed the connection`);
-    await expect.poll(() => sockets.length, PATIENTLY).toBe(1);
+    await expect.poll(() => sockets.length).toBe(1);
     sockets[0]?.destroy();
     await closed;
     await expect(outcomeOf('+OK\r\n'.repeat(4), SETS)).rejects.toThrow('nobody has asked for');

@@ -7,7 +7,6 @@ import { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { loopKernel, type XorKernel } from '../../../src/erasure/xor-kernel.js';
 import type { RebuildJob } from '../../../src/recovery/rebuild-plan.js';
 import { hashBytes } from '../../../src/store/segments/byte-hash.js';
-import { PATIENTLY } from '../../support/wait-for.js';
 import { builtFile } from '../../built.js';
 import { at, complete, emptyShards, randomShards } from '../../erasure/shards.js';
 
@@ -109,7 +108,7 @@ describe('the threads', () => {
     const opened = openPool({ threads: 2, idleTimeoutMs: 20 });
     const many = Array.from({ length: 50 }, (_, seed) => lost(65_536, seed));
     await Promise.all(many.map((each) => expectRebuilt(each, opened.run(each.job, 'patient'))));
-    await expect.poll(() => opened.threadCount(), PATIENTLY).toBe(0);
+    await expect.poll(() => opened.threadCount()).toBe(0);
     const one = lost(LARGE);
     await expectRebuilt(one, opened.run(one.job, 'patient'));
   });
