@@ -84,7 +84,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     await lastReply(client, fill);
     const storing = lastReply(client, command);
     const added = await writeDuring(storing, write);
-    expect(await storing).toBeOneOf([expect.any(Number), expect.stringMatching(/^-TRYAGAIN .* nothing was changed/)]);
+    expect(await storing).toBeOneOf([expect.any(Number), expect.stringMatching(/^-ERR .* keeps changing/)]);
     expect(await lastReply(client, command)).toBeTypeOf('number');
     const found = await pipeline(
       client,

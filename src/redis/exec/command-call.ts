@@ -2,7 +2,7 @@
  * Sends one command to the node that owns its keys, which executes it atomically (executor.ts). If it is too large for
  * that, it is time-sliced, split into steps or run by scatter-gather.
  */
-import { fromLatin1 } from '../../base/bytes.js';
+import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Ask } from '../../service/ask.js';
@@ -22,7 +22,7 @@ import type { Handler } from './handler.js';
 import { LoneCommand } from './lone-command.js';
 import { forEachKey } from './multi-key.js';
 import { possibleRetries } from './program-retries.js';
-import { scatterGather, SourcesKeepChanging } from './scatter-gather.js';
+import { BusyDestination, scatterGather } from './scatter-gather.js';
 import { exceeds, isSplittable, runSplit } from './split-command.js';
 import type { AccessKind } from './write-order.js';
 
@@ -193,7 +193,7 @@ export class CommandCall implements BatchedCall {
       return await scatterGather(ask, handler, this.args, this.protocol);
     } catch (error) {
       const maySlice = isTimeSliced(this.command) && this.client.node.service.features.timeSlicing;
-      if (!(error instanceof SourcesKeepChanging) || !maySlice || !(await mayHoldWriters(ask, this.keys))) throw error;
+      if (!(error instanceof BusyDestination) || !maySlice || !(await mayHoldWriters(ask, this.keys))) throw error;
       const replies = await this.timeSliced(ask);
       if (replies === 'tooLarge') throw error;
       return this.replyFor(replies);
@@ -251,8 +251,9 @@ async function isTooLargeToFetch(ask: Ask, keys: readonly Uint8Array[]): Promise
 
 /** Returns whether a storing command that is time-sliced on these keys would end before their writers' deadlines. */
 async function mayHoldWriters(ask: Ask, keys: readonly Uint8Array[]): Promise<boolean> {
+  const distinct = [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
   let bytes = 0;
-  for (const answer of await forEachKey(keys, (key) => ask({ type: 'inspect', key }))) {
+  for (const answer of await forEachKey(distinct, (key) => ask({ type: 'inspect', key }))) {
     // Writes to a set do not wait, and each of them would restart the command.
     if (answer.type !== 'inspect' || answer.of === 'set') return false;
     bytes += answer.valueBytes;

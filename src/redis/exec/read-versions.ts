@@ -6,10 +6,12 @@ import { isStorableKey } from '../../store/request-checks.js';
 import type { SeenKey } from '../../store/requests.js';
 import { forEachKey } from './multi-key.js';
 
+/** Stands for the version of a key that changed between two reads. No key has it. */
+const INCONSISTENT = -1;
+
 export class ReadVersions {
   private readonly versions = new LargeMap<number>();
   private readonly keys: Uint8Array[] = [];
-  private isConsistent = true;
 
   /** @param version 0 for a missing key. */
   onRead(key: Uint8Array, version: number): void {
@@ -19,13 +21,12 @@ export class ReadVersions {
     if (earlier === undefined) {
       this.versions.set(name, version);
       this.keys.push(key);
-    } else if (earlier !== version) this.isConsistent = false;
+    } else if (earlier !== version) this.versions.set(name, INCONSISTENT);
   }
 
-  /** Returns the current state of all keys, or undefined if a value has changed since it was first read. */
-  async tryValidate(ask: Ask): Promise<readonly SeenKey[] | undefined> {
-    if (!this.isConsistent) return undefined;
-    const current = await forEachKey(this.keys, async (key): Promise<SeenKey | undefined> => {
+  /** Returns the current state of the checked keys, or undefined if a value has changed since it was first read. */
+  async tryValidate(ask: Ask, isChecked: (key: Uint8Array) => boolean): Promise<readonly SeenKey[] | undefined> {
+    const current = await forEachKey(this.keys.filter(isChecked), async (key): Promise<SeenKey | undefined> => {
       const answer = await ask({ type: 'inspect', key });
       if (answer.type !== 'inspect' || answer.version !== this.versions.get(toLatin1(key))) return undefined;
       return { key, version: answer.version, expiresAtMs: answer.expiresAtMs };

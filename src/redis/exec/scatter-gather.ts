@@ -4,9 +4,10 @@
  * before the handler runs again, until a run lacks nothing. The command is therefore not atomic, but each collection is
  * read at a single point in time.
  *
- * A result is stored only if all keys that were read are still unchanged; otherwise the command starts again. If the
- * destination was read, the write itself is conditional on its version, so it never erases a write that it has not seen.
- * This uses only requests that older nodes know.
+ * If a key has changed by the time a result is to be stored, the command starts again. A destination that was read must
+ * be unchanged in every attempt, and the write is conditional on its version, so no write to it is erased. Other sources
+ * cause only one retry, because their writes are not erased, and a busy one would otherwise rule the command out. This
+ * uses only requests that older nodes know.
  */
 import { assert } from '../../base/assert.js';
 import { bytesEqual, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
@@ -53,12 +54,14 @@ const FIRST_SAMPLES = 256;
 /** Each attempt reads all sources again, and a key that is written steadily defeats any number of them. */
 const MAX_ATTEMPTS = 3;
 
-export class SourcesKeepChanging extends CommandError {
+/** The prefix is not TRYAGAIN, which means a failure of the cluster and can close the connection. */
+export const BUSY_DESTINATION =
+  'ERR the command cannot run in one atomic step, and its destination is a source that keeps changing; ' +
+  'nothing was changed. Store the result under another key, or pause the writers';
+
+export class BusyDestination extends CommandError {
   constructor() {
-    super(
-      'TRYAGAIN the keys are too large for one atomic step, and changed while the result was computed; ' +
-        'nothing was changed. Retry when they are not being written',
-    );
+    super(BUSY_DESTINATION);
   }
 }
 
@@ -77,7 +80,7 @@ interface Replacement {
 /**
  * @param ask Sends requests, once it is this command's turn to run.
  * @param handler Must either write nothing, set one string, or delete a key and then fill it.
- * @throws SourcesKeepChanging
+ * @throws BusyDestination
  */
 export async function scatterGather(
   ask: Ask,
@@ -89,9 +92,9 @@ export async function scatterGather(
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const keyspace = new GatheredKeyspace(ask, pace);
     const reply = await runUntilComplete(keyspace, pace, handler, args);
-    if (await keyspace.tryWrite()) return pace.through(writtenInPieces(reply, protocol));
+    if (await keyspace.tryWrite(attempt === 0)) return pace.through(writtenInPieces(reply, protocol));
   }
-  throw new SourcesKeepChanging();
+  throw new BusyDestination();
 }
 
 async function runUntilComplete(
@@ -169,12 +172,12 @@ class GatheredKeyspace implements Keyspace {
     await forEachKey(fetches, (fetch) => fetch());
   }
 
-  /** Stores the result, if there is one. Returns false, without any effect, if a key has changed since it was read. */
-  async tryWrite(): Promise<boolean> {
+  /** Stores the result, if there is one. Returns false, without any effect, if a checked key has changed. */
+  async tryWrite(checksAllSources: boolean): Promise<boolean> {
     if (this.replacement === undefined) return true;
     const { key, of, fields, set } = this.replacement;
     const all = fields instanceof MemoryFields ? await this.pace.through(fields.all()) : (fields ?? []);
-    const sources = await this.versions.tryValidate(this.send);
+    const sources = await this.versions.tryValidate(this.send, (read) => checksAllSources || bytesEqual(read, key));
     if (sources === undefined) return false;
     const unchanged = sources.filter((source) => bytesEqual(source.key, key));
     if (set !== undefined) {

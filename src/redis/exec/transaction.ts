@@ -9,7 +9,7 @@ import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { NOT_YET } from '../../compat/old-request-emulation.js';
 import { type ListedCall, listedEval, listedKeyBuilder, publishAndReply } from '../commands/script-commands.js';
 import { failureReply } from '../resp/error-replies.js';
-import { isList, isWritten, releaseRedisReply, type Reply } from '../resp/replies.js';
+import { errorReply, isList, isWritten, releaseRedisReply, type Reply } from '../resp/replies.js';
 import type { CommandReplies, WatchedKey } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { executeAtomically } from './atomic-commands.js';
@@ -21,11 +21,13 @@ import { keysAmong } from './key-arguments.js';
 import { forEachKey } from './multi-key.js';
 import { Pace } from './pacing.js';
 import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
+import { BUSY_DESTINATION } from './scatter-gather.js';
 import { exceeds } from './split-command.js';
 import { routingKeys } from './unstorable-keys.js';
 import { isSameAsWatched, seeKey } from './watched-keys.js';
 
 const NOTHING_DONE: Reply = { type: 'no-array' };
+const NOT_EXECUTED = errorReply('ERR not executed, because an earlier command could not store its result');
 
 /** Returns whether the command makes no request to the store. */
 const isOfConnection = ({ command: { group, name } }: QueuedCommand): boolean =>
@@ -34,7 +36,10 @@ const isEval = ({ command }: QueuedCommand): boolean => /^(?:eval|fcall)/.test(c
 const writes = ({ command }: QueuedCommand): boolean => command.flags.includes('write');
 /** Returns whether the command must neither overtake nor be overtaken by any other. */
 const isBarrier = (queued: QueuedCommand | undefined): boolean =>
-  queued === undefined || isOfConnection(queued) || mustBeBarrier(queued.command, queued.args);
+  queued === undefined ||
+  isOfConnection(queued) ||
+  queued.command.storesResult === true ||
+  mustBeBarrier(queued.command, queued.args);
 
 const loadsScript = ({ command, args }: QueuedCommand): boolean =>
   command.name === 'script' && args[0]?.toString().toLowerCase() === 'load';
@@ -230,18 +235,25 @@ function consumesRanges(steps: readonly Step[]): boolean {
   return steps.every(({ keys = [], listed }) => listed === undefined && keys.every((key) => names.has(toLatin1(key))));
 }
 
-/** Runs the commands as outside a transaction: requests for the same key stay in order, and others run concurrently. */
+/**
+ * Runs the commands as outside a transaction: requests for the same key stay in order, and others run concurrently.
+ * Nothing is written after a storing command has been refused, because a later command may delete its sources.
+ */
 async function inOrder(client: RedisClient, queued: readonly QueuedCommand[]): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
   const pace = new Pace();
+  let isAborted = false;
+  const run = (each: QueuedCommand): Promise<Reply> =>
+    isAborted && (writes(each) || isEval(each)) ? Promise.resolve(NOT_EXECUTED) : client.run(each);
   try {
     for (let from = 0; from < queued.length;) {
       let end = from + 1;
       const most = from + LIMITS.maxRequestsPerRedisConnection;
       if (!isBarrier(queued[from])) while (end < most && !isBarrier(queued[end])) end++;
       await pace.pause();
-      const together = await forEachKey(queued.slice(from, end), client.run, releaseRedisReply);
+      const together = await forEachKey(queued.slice(from, end), run, releaseRedisReply);
       for (const reply of together) replies.push(reply);
+      isAborted ||= together.some(isRefusedStore);
       from = end;
     }
   } catch (error) {
@@ -250,6 +262,10 @@ async function inOrder(client: RedisClient, queued: readonly QueuedCommand[]): P
     throw error;
   }
   return replies;
+}
+
+function isRefusedStore(reply: Reply): boolean {
+  return typeof reply === 'object' && reply !== null && 'text' in reply && reply.text === BUSY_DESTINATION;
 }
 
 async function areUnchanged({ requests }: RedisClient, watched: readonly WatchedKey[]): Promise<boolean> {

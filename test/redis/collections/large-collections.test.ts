@@ -80,6 +80,14 @@ test('a copy that ends while it grows replaces nothing', async () => {
   expect(await lines('COPY a b REPLACE', 'GET b', 'DBSIZE')).toEqual([expect.stringMatching(/^-OOM/), '$3 old', ':2']);
 });
 
+test('a transaction does not delete a source that it could not merge', async () => {
+  await fill('SADD {k}all');
+  await lines('SADD {k}batch new');
+  meanwhile = () => cache.run("redis.call('SADD', KEYS[1], ARGV[1])", { keys: ['{k}all'], args: [`${asked.length}`] });
+  const replies = await lines('MULTI', 'SUNIONSTORE {k}all {k}all {k}batch', 'DEL {k}batch', 'SCARD {k}batch', 'EXEC');
+  expect(replies.at(-1)).toMatch(/^\*3 -ERR .* keeps changing.* -ERR not executed.* :1$/);
+});
+
 test('the key under which it grows is in the slot of its own', () => {
   for (const key of ['a', 'a{b}', 'open{', '{}x'].map((name) => Buffer.from(name))) {
     expect(slotOf(keyBeside(key))).toBe(slotOf(key));

@@ -125,13 +125,19 @@ test('a stored result misses no member that moves between its sources', async ()
   expect(await gathered('sunionstore out s t', interruptedAt(1, 'smove t s d'))).toBe(':4');
 });
 
-test('a storing command is refused without a write if a source keeps changing', async () => {
-  const busy: Ask = (request) => {
-    store.line(`sadd s new${asked.length}`);
-    return ask(request);
-  };
-  await expect(gathered('sunionstore out s t', busy)).rejects.toThrow(/^TRYAGAIN .* nothing was changed/);
+const withBusySource: Ask = (request) => {
+  store.line(`sadd s new${asked.length}`);
+  return ask(request);
+};
+
+test('a storing command is refused without a write if its destination is a source that keeps changing', async () => {
+  await expect(gathered('sunionstore s s t', withBusySource)).rejects.toThrow(/^ERR .* nothing was changed/);
   expect(asked.filter(isWrite)).toEqual([]);
+});
+
+test('another source may keep changing', async () => {
+  expect(await gathered('sinterstore t s t', withBusySource)).toBe(':2');
+  expect(store.line('scard t')).toBe(':2');
 });
 
 test('a failed read is not mistaken for a missing key', async () => {
