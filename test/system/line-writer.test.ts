@@ -101,6 +101,8 @@ describe('a reader that hangs', () => {
       return 'timed-out';
     });
     onTestFinished(() => wait.mockRestore());
+    // All earlier lines may be in an asynchronous write, which flushSync leaves alone.
+    for (let i = 0; i < 1000; i++) writer.write(`${'x'.repeat(1023)}\n`);
     writer.flushSync();
     expect(pausedMs).toBeGreaterThan(0);
     expect(pausedMs).toBeLessThanOrEqual(500);
