@@ -52,15 +52,14 @@ export const LONG = [
   'simulator/minimize/minimize',
 ];
 
-/** These are exceptions to LONG, so that plain `npm test` starts a real cluster of each mode. */
-export const SHORT = ['process/ecc-serving', 'process/failover'];
+/** These exceptions to LONG give plain `npm test` a real cluster of each mode, and the unit tests of the load. */
+export const SHORT = ['process/ecc-serving', 'process/failover', 'process/load/'];
 
 /** The gate runs these long files for every commit. The other long files rotate. */
 export const GATE = [
   'process/backup',
   'process/ecc-persistence',
   'process/ecc-survival',
-  'process/survival',
   'process/tls',
   'redis-clients/differential/differential',
   'release/data-folders',
@@ -69,4 +68,4 @@ export const GATE = [
 ];
 
 /** The number of shares into which the gate divides the other long files and the simulator's seeds. */
-export const SHARES = 10;
+export const SHARES = 16;

@@ -13,11 +13,11 @@ jobs:
       fail-fast: false
       matrix:
         node: ['20', '22', '24', '26']
-        shard: [1, 2, 3, 4, 5, 6]
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
     uses: ./.github/workflows/tests.yml
     with:
       node: ${{ matrix.node }}
-      options: --all --shard ${{ matrix.shard }}/6
+      options: --all --shard ${{ matrix.shard }}/8
   mutants:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
