@@ -3,7 +3,7 @@
 # micromamba on the PATH.
 
 tools="${XDG_CACHE_HOME:-$HOME/.cache}/dcache-tools"
-export PATH="$PATH:$tools/promtool/usr/bin:$tools/etcd/bin"
+export PATH="$PATH:$tools/promtool/usr/bin:$tools/etcd/bin:$tools/grpcurl/bin"
 
 has() { command -v "$1" >/dev/null; }
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
@@ -35,6 +35,7 @@ if has micromamba; then
   from_conda "$HELM" kubernetes-helm=4.2.0
   from_conda "$PYTHON" redis-py=7.4.0
   from_conda "$tools/etcd/bin/etcd" etcd
+  from_conda "$tools/grpcurl/bin/grpcurl" grpcurl
 else
-  echo 'Valkey 9, Redis 8, Helm, redis-py and etcd are not installed, because micromamba is not on the PATH.' >&2
+  echo 'Valkey 9, Redis 8, Helm, redis-py, etcd and grpcurl are not installed, because micromamba is not on the PATH.' >&2
 fi

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { DcacheClient, type DcacheError } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { needs, type Requirement } from '../support/requirements.js';
 import { PATIENCE_MS } from '../support/until.js';
 import type { KvClient } from './kv-client.js';
 import type { NodeAddresses } from './protocols.js';
@@ -85,3 +86,10 @@ export function asRedis(client: KvClient): RedisKvClient<string> {
   if (client instanceof RedisKvClient) return client as RedisKvClient<string>;
   throw new Error("only Redis' clients can say this: protocols.ts should leave the test out");
 }
+
+/** Values of the maximum size are slow, so only the suites with `upToLimits` use them. */
+export const needsFullSize = (largeValueBytes: number): Requirement =>
+  needs(
+    'values of the maximum size, which only one cluster of each mode gets',
+    largeValueBytes >= LIMITS.maxValueBytes,
+  );

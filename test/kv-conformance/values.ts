@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { DcacheClient, jsonCodec, type Key } from '../../src/index.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { failure, freshKey, type KvContext } from './context.js';
+import { failure, freshKey, type KvContext, needsFullSize } from './context.js';
 
 const AROUND_ONE_PIECE: [string, number][] = [
   ['one byte below what travels in pieces', LIMITS.largeValueBytes],
@@ -78,7 +78,7 @@ export function values({ client, bytes, library, strangers, endpoints, largeValu
     await bytes().delete(key);
   });
 
-  test('a large value is kept exactly', { skip: isLess }, async () => {
+  test('a large value is kept exactly', needsFullSize(largeValueBytes), async () => {
     const key = freshKey();
     const value = Buffer.alloc(largeValueBytes, 7);
     await bytes().set(key, value, { timeoutMs: 50_000 });

@@ -10,7 +10,7 @@ import { EMPTY_BYTES } from '../../src/base/bytes.js';
 import { ERRORS, type ErrorCode } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { sealCursor } from '../../src/service/sealed-cursor.js';
-import { freshKey, type KvContext } from './context.js';
+import { freshKey, type KvContext, needsFullSize } from './context.js';
 
 const METHODS = serviceDefinition(KvDefinition);
 type Methods = typeof METHODS;
@@ -57,7 +57,7 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
     expect(error?.code).toBe(status[ERRORS[code].grpcStatus]);
   }
 
-  const skip = largeValueBytes < LIMITS.maxValueBytes;
+  const fullSize = needsFullSize(largeValueBytes);
   const tooLong = Buffer.alloc(LIMITS.maxKeyBytes + 1, 0x6b);
   const key = Buffer.from(freshKey('wire'));
 
@@ -75,14 +75,14 @@ export function wire({ client, endpoints, largeValueBytes }: KvContext): void {
     await refused(ask('append', { key: bad, value: EMPTY_BYTES }), code);
   });
 
-  test('a value that is too long is refused', { skip }, async () => {
+  test('a value that is too long is refused', fullSize, async () => {
     const value = Buffer.alloc(LIMITS.maxValueBytes + 1);
     await refused(ask('set', { key, value, ...NO_TTL }), 'VALUE_TOO_LARGE');
     await refused(ask('append', { key, value }), 'VALUE_TOO_LARGE');
     expect(await client().exists(key)).toBe(false);
   });
 
-  test('a message that is too long is refused', { skip }, async () => {
+  test('a message that is too long is refused', fullSize, async () => {
     const value = Buffer.alloc(LIMITS.maxClientMessageBytes);
     await expect(ask('set', { key, value, ...NO_TTL })).rejects.toMatchObject({ code: status.RESOURCE_EXHAUSTED });
     expect(await client().exists(key)).toBe(false);
