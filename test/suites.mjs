@@ -3,8 +3,41 @@
  * for all files of a directory. A file that is not named here runs every time.
  */
 
+/** These take several seconds each. They run in every gate, but would take plain `npm test` beyond five minutes. */
+const MEDIUM = [
+  'actors/ecc/disk/checkpoints',
+  'actors/ecc/shrink-at-rest',
+  'actors/ecc/stand-in-memory',
+  'actors/recovery/checked-reads',
+  'actors/runtime/thread-actor',
+  'checker/check',
+  'checker/search',
+  'cli/kv-commands',
+  'cli/output/output-file',
+  'client/surroundings',
+  'cluster/lease-simulation',
+  'disk/lmdb/processes',
+  'erasure/erasure-codec',
+  'fuzz/fuzz',
+  'grpc/session-large',
+  'net/every-link',
+  'redis-clients/clients',
+  'redis/exec/write-order',
+  'replication/group-replica',
+  'simulator/arguments',
+  'simulator/simulator',
+  'store/hashes/lazy-free',
+  'store/reclaim/probation',
+  'store/segment-kv-store',
+  'store/segment-kv-store.property',
+  'store/segments/segment-store',
+  'store/segments/slab-pool',
+  'threads/codec-pool/addon-identity',
+];
+
 /** Plain `npm test` leaves these out: most tests with clusters of processes, large data or many simulated runs. */
 export const LONG = [
+  ...MEDIUM,
   'actors/ecc/memory-cap',
   'actors/ecc/memory-reclaim',
   'bench/report/screenshots',
@@ -57,6 +90,7 @@ export const SHORT = ['process/ecc-serving', 'process/failover', 'process/load/'
 
 /** The gate runs these long files for every commit. The other long files rotate. */
 export const GATE = [
+  ...MEDIUM,
   'process/backup',
   'process/ecc-persistence',
   'process/ecc-survival',
