@@ -18,6 +18,14 @@ export const LIMITS = {
    */
   maxTransactionBytes: 1 * MIB,
   maxTransactionRequests: 10_000,
+  /** Limits each of the arguments, reads, writes and reply of a command, transaction or script (a staged batch). */
+  maxAtomicBytes: 256 * MIB,
+  /** Limits the keys and, separately, the commands of a staged batch. */
+  maxAtomicItems: 1_048_576,
+  /** The longest that one run of a staged program may take. */
+  maxScriptMs: 60_000,
+  /** The timeout of a staged batch, which covers waiting for locks, all runs, staging and the commit. */
+  stagedTimeoutMs: 300_000,
   /** Limits the buckets that one change to a hash writes. The change is one log entry. */
   maxHashChangeBytes: 8 * MIB,
   /** The maximum size of a hash field or value, a member, a list element, or a field or value of a stream entry. */

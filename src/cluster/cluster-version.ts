@@ -66,6 +66,11 @@ export const CLUSTER_VERSIONS = [
       'collection elements of up to 16 MiB; transactions across partitions; the commands of Valkey 9; ' +
       'live settings; workers; less cleaning of small stores in raft mode',
   },
+  {
+    version: 10,
+    release: '0.5.0',
+    switchesOn: 'staged batches, which make large commands, transactions and scripts atomic',
+  },
 ] as const satisfies readonly ClusterVersion[];
 
 export interface ClusterVersion {

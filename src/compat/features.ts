@@ -89,6 +89,8 @@ export const FEATURE_VERSIONS = {
   liveSettings: 9,
   /** Every leader chooses voters by machine and zone (cluster/membership/machines.ts). */
   workers: 9,
+  /** Large programs run as staged batches (docs/internals/staged-batches.md). */
+  stagedBatches: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

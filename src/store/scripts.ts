@@ -3,9 +3,11 @@
  */
 import { concatBytes } from '../base/bytes.js';
 import { DcacheError } from '../base/errors.js';
+import type { Paced } from '../base/paced.js';
 import type { RequestOfType } from './keyspace.js';
 import type { ReadKey, RemoteKeys } from './overlay/overlay-key.js';
 import type { KeyEvent, KeyRequest, KvRequest, Script, SeenKey } from './requests.js';
+import { STAGED_SIGN } from './staged/staged-program.js';
 
 export type ScriptedTransaction = Extract<KvRequest, { readonly type: 'transaction' }> & { readonly script: Script };
 
@@ -25,6 +27,10 @@ export function asLongProgram(program: Uint8Array): Uint8Array {
 
 export function isLongScript(request: KvRequest): boolean {
   return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === LONG_SIGN;
+}
+
+export function isStaged(request: KvRequest): boolean {
+  return isScripted(request) && request.script.bytes === undefined && request.script.program[0] === STAGED_SIGN;
 }
 
 /** The prefix of a message of a cross-partition transaction (actors/ecc/transactions/), from cluster version 9 on. */
@@ -99,6 +105,25 @@ export interface LongScript {
   end(): void;
 }
 
+export interface StagedResult extends ScriptAnswer {
+  /** The effects, as the overlay returns them for remote keys. A stopped program has none. */
+  readonly writes: readonly KeyRequest[];
+  /** By how many bytes each written key grows, with its name. It is negative for a key that shrinks or is deleted. */
+  readonly growth: Iterable<{ readonly key: Uint8Array; readonly bytes: number }>;
+}
+
+/** A program that runs as a staged batch (docs/internals/staged-batches.md), beside other programs. */
+export interface StagedProgram {
+  /**
+   * Runs the program on a new overlay, and yields every few milliseconds. A run may be abandoned at any pause, and
+   * followed by another. Its pauses depend only on the work done, so that a simulation can be repeated.
+   * @throws KeyNeeded if `read` or `isHere` does.
+   */
+  run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult>;
+  /** Releases the program, which can no longer be killed. Call it whatever the outcome. */
+  end(): void;
+}
+
 /** The result of a lone command that has run without an overlay. */
 export interface LoneResult {
   readonly encodedReply: Uint8Array;
@@ -136,6 +161,8 @@ export interface ScriptEngine {
     isHere?: BuiltKeys,
     remote?: RemoteKeys,
   ): LongScript;
+  /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
+  openStaged(script: Script, keys: readonly Uint8Array[]): StagedProgram;
   /** Returns why the text is not a valid script, or undefined if it is. */
   faultOf(text: Uint8Array): string | undefined;
   /** The keys that scripts have accessed since `begin`, in their state at that time. */

@@ -6,7 +6,7 @@ import type { RequestCounts } from '../../reports/activity/request-counts.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
-import { isLongScript, isScripted } from '../../store/scripts.js';
+import { isLongScript, isScripted, isStaged } from '../../store/scripts.js';
 import type { DataPlane } from './data-plane.js';
 import { type Counting, pendingOf, type PendingRequest } from './pending-request.js';
 
@@ -27,6 +27,7 @@ const FLUSH_PATIENCE_MS = 60_000;
 
 /** Returns the timeout for a client that specifies none. It is longer for requests that involve more work. */
 export function patienceWith(request: KvRequest): number {
+  if (isStaged(request)) return LIMITS.stagedTimeoutMs;
   if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
   // These write the whole value anew, and nobody knows here how large it is.
   const bytes =

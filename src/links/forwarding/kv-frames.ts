@@ -3,12 +3,12 @@
  * in one frame, or in a few if they are large.
  */
 import { LIMITS } from '../../base/limits.js';
+import { FrameCollector } from '../../net/frame-collector.js';
+import { itemsIn } from '../../net/frame.js';
 import type { LinkLimits } from '../../net/link.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import type { KvRequest } from '../../store/requests.js';
-import { isLongScript } from '../../store/scripts.js';
-import { FrameCollector } from '../../net/frame-collector.js';
-import { itemsIn } from '../../net/frame.js';
+import { isLongScript, isStaged } from '../../store/scripts.js';
 import { type Answer, readAnswer, writeAnswer } from './answer-codec.js';
 import { readRequest, writeRequest } from './request-codec.js';
 
@@ -83,7 +83,7 @@ export function isSmall(request: KvRequest): boolean {
       return !request.withValues;
     case 'transaction':
       // A program that runs in time slices may hand out a large backlog.
-      return !isLongScript(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;
+      return !isLongScript(request) && !isStaged(request) && requestBytes(request) <= LIMITS.maxTransactionBytes;
     case 'get':
     case 'change-hash':
       return requestBytes(request) <= LIMITS.maxTransactionBytes;

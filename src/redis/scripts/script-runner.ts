@@ -21,10 +21,11 @@ import { atomicLimitOf, writesLargeElements } from '../../store/atomic-limit.js'
 import { transactionRefusal, withoutLastDeletes } from '../../store/commands/transaction.js';
 import { nameOf } from '../../store/databases.js';
 import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
-import { TransactionOverlay, type ReadKey } from '../../store/overlay/transaction-overlay.js';
+import { type ReadKey, TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import type { KeyEvent, KeyRequest, Script, SeenKey } from '../../store/requests.js';
 import {
+  asLongProgram,
   type BuiltKeys,
   KeyNeeded,
   type LoneResult,
@@ -32,12 +33,13 @@ import {
   type ScriptAnswer,
   type ScriptedTransaction,
   type ScriptEngine,
+  type StagedProgram,
 } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { ONE_PAGE_BYTES } from '../../types/counted-btree.js';
 import { BranchCache } from '../exec/branch-cache.js';
-import { type Command, CommandError, usesScatterGather, isTimeSliced } from '../exec/command.js';
 import { type ListRun, runCommands, runCommandsTimeSliced } from '../exec/command-list.js';
+import { type Command, CommandError, isTimeSliced, usesScatterGather } from '../exec/command.js';
 import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
 import { Executor } from '../exec/executor.js';
 import { executeLone, LoneBatch } from '../exec/lone-command.js';
@@ -47,6 +49,7 @@ import { type Compiled, CompiledScripts, digestOf } from './compiled-scripts.js'
 import { KeyLists } from './key-lists.js';
 import { AnswerTooLong, errorText, luaReply } from './lua-replies.js';
 import { MemoryClaim } from './memory-claim.js';
+import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
 import {
   type CommandList,
   decodeProgram,
@@ -59,7 +62,6 @@ import {
   textOf,
   TOO_MUCH_AT_ONCE,
 } from './program.js';
-import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
 import { type PublishedMessage, withMessages } from './published.js';
 import { REDIS_CONSTANTS, redisLibrary, type ScriptHost, type ScriptLog } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';
@@ -231,6 +233,25 @@ export class ScriptRunner implements ScriptEngine {
   /** The number of stored items that the script traverses, as far as known. */
   private get items(): number {
     return Math.min(Math.max(this.overlay.foundKeys, this.longestReply, this.quota.largest), LIMITS.maxLongScriptKeys);
+  }
+
+  openStaged({ program, readsOnly }: Script, keys: readonly Uint8Array[]): StagedProgram {
+    const script = { program: asLongProgram(program), readsOnly };
+    const declared = keys.map((key): KeyRequest => ({ type: 'get', key }));
+    const { table, log, bounds, watch, clusterVersion } = this;
+    return {
+      *run(read, nowMs, remote, isHere) {
+        const own = Object.assign(new ScriptRunner(table, log, bounds), { watch, clusterVersion });
+        own.isLong = true;
+        own.begin(read, nowMs, isHere, true, remote);
+        own.events = watch?.wantsEvents === true ? [] : undefined;
+        own.overlay.keepLittle();
+        const answer = own.unlessWanting(own.endRequest(yield* own.inTurns(script, declared)));
+        if (answer.isStopped) return { ...answer, writes: [], growth: [] };
+        return { ...answer, writes: yield* own.overlay.changesTimeSliced(KEYS_A_TURN), growth: own.overlay.growth() };
+      },
+      end: () => undefined,
+    };
   }
 
   beginLong(

@@ -11,10 +11,10 @@ import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
 import { checkKey, checkWhole, invalid } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import { type KeyRequest, rejected, type Rejection, type SeenKey } from '../requests.js';
-import { isLongScript } from '../scripts.js';
+import { isLongScript, isStaged } from '../scripts.js';
 import { RECORD_VALUE, recordBytes } from '../segments/record.js';
-import type { StoreKeys, RequestOf, WriteCommand } from './command.js';
-import { executeAll, costOfRuns } from './hash-runs.js';
+import type { RequestOf, StoreKeys, WriteCommand } from './command.js';
+import { costOfRuns, executeAll } from './hash-runs.js';
 import { KEY_COMMAND_OF_KIND, keyCommandOf } from './key-commands.js';
 import { costOfPatches, patchRefusal } from './patch-cost.js';
 import { type Present, wallExpiry } from './write-options.js';
@@ -42,7 +42,7 @@ export const transaction = {
     }
     for (const part of requests) keyCommandOf(part).check(part);
     const bytes = requestBytes(request);
-    if (bytes <= LIMITS.maxTransactionBytes) return;
+    if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
     // The sender of a program has looked at its arguments (redis/exec/program-retries.ts).
     const most = isLongScript(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
     if (bytes <= most) return;

@@ -44,6 +44,11 @@ export interface RemoteKeys {
   skewOf(key: Uint8Array): number;
   /** Returns the number of clients that are blocked on the key. */
   takersOf(key: Uint8Array): number;
+  /**
+   * Announces a key of the next command of a staged program. If it returns true for any of them, the program should
+   * pause before that command, so that they are fetched.
+   */
+  readonly prefetch?: (key: Uint8Array) => boolean;
 }
 
 /** The command that is running on an overlay. */
@@ -74,6 +79,8 @@ export class OverlayKey implements ValueKeys {
   isReplaced = false;
   /** Whether the store still has the key although it has expired. */
   readonly isOver: boolean;
+  /** The size of the stored key with its value, or 0 if there is none. */
+  readonly storedBytes: number = 0;
   /** The last script's only write, if it describes the change to a string compactly. */
   private onlyWrite: KeyRequest | undefined;
   /** The number of the script that made `onlyWrite`. */
@@ -110,6 +117,7 @@ export class OverlayKey implements ValueKeys {
     const { version, valueBytes, fieldCount, of = 'hash', reader } = found;
     const expiresAtMs = found.expiresAtMs ?? Infinity;
     this.seen = { key, version, expiresAtMs: found.expiresAtMs };
+    this.storedBytes = key.length + valueBytes;
     this.expiresAtMs = expiresAtMs;
     this.content =
       fieldCount === undefined

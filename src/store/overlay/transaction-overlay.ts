@@ -197,6 +197,14 @@ export class TransactionOverlay implements CollectionHost {
     return edits.concat(this.renames, last, deletes);
   }
 
+  /** See `StagedResult`. */
+  *growth(): Generator<{ readonly key: Uint8Array; readonly bytes: number }, void> {
+    for (const { isWritten, seen, content, valueBytes, storedBytes } of this.keys.values()) {
+      if (isWritten)
+        yield { key: seen.key, bytes: (content === undefined ? 0 : seen.key.length + valueBytes) - storedBytes };
+    }
+  }
+
   /** Reduces the state kept for a long script, whose keys are watched by the caller (`hasSeen`). */
   keepLittle(): void {
     this.absent = new LargeMap();

@@ -1,0 +1,31 @@
+/**
+ * Defines a program that runs as a staged batch (docs/internals/staged-batches.md). It may declare a million keys, so
+ * they travel inside it, and its request names only the first.
+ *
+ *   staged := 132(1 byte) count(varint) key(length, bytes)* program
+ */
+import { ByteReader } from '../../base/byte-reader.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+
+export const STAGED_SIGN = 132;
+
+export function* asStagedProgram(keys: readonly Uint8Array[], program: Uint8Array): Paced<Uint8Array> {
+  const writer = new ByteWriter().uint8(STAGED_SIGN).varint(keys.length);
+  yield* forEachPaced(keys, (key) => writer.lengthAndBytes(key));
+  return writer.raw(program).written();
+}
+
+/**
+ * Reverses `asStagedProgram`, and returns views of `bytes`.
+ * @throws MalformedBytes
+ */
+export function* splitStagedProgram(
+  bytes: Uint8Array,
+): Paced<{ readonly keys: readonly Uint8Array[]; readonly program: Uint8Array }> {
+  const reader = new ByteReader(bytes.subarray(1));
+  const keys: Uint8Array[] = [];
+  for (let left = reader.varint(); left > 0; left--)
+    if (keys.push(reader.lengthAndBytes()) % ITEMS_A_PIECE === 0) yield;
+  return { keys, program: reader.raw(reader.remaining) };
+}
