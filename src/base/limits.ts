@@ -253,13 +253,16 @@ export const LIMITS = {
    * one message.
    */
   maxDataFrameBytes: 4 * MIB,
-  /** The maximum number of arguments in one Redis request, as in Redis. */
-  maxRedisArguments: 1_048_576,
+  /** The maximum number of arguments in one Redis request: `maxAtomicItems` keys with their values, and options. */
+  maxRedisArguments: 2 * 1_048_576 + 16,
   /**
-   * The maximum total size of the arguments of a Redis request: a value, its key and options. A larger request is read
-   * to its end and refused.
+   * The maximum total size of the arguments of a Redis request. A larger request is read to its end and refused.
    */
-  maxRedisRequestBytes: 65 * MIB,
+  maxRedisRequestBytes: 257 * MIB,
+  /** Limits the memory of the commands that MULTI queues, like Redis's `client-query-buffer-limit`. */
+  maxRedisQueuedBytes: 1024 * MIB,
+  /** Limits an encoded staged program, which repeats its keys, and its encoded result. */
+  maxStagedMessageBytes: 576 * MIB,
   /** The maximum encoded size of one key in an RDB file. A reader holds all of it in memory. */
   maxRdbEntryBytes: 2048 * MIB,
   /** The maximum number of connections to the Redis port. Idle ones cost little. */
@@ -382,4 +385,7 @@ assert(
 assert(LIMITS.maxForwardBacklogBytes < LIMITS.maxLinkBacklogBytes, 'a forwarding link refuses before it is given up');
 assert(LIMITS.maxForwardsUnderWay < LIMITS.maxRequestsInFlight, 'one node leaves others their places');
 assert(LIMITS.maxRedisRequestBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits a SET');
+assert(LIMITS.maxRedisRequestBytes > LIMITS.maxAtomicBytes, 'the largest atomic command can be received');
+assert(LIMITS.maxRedisArguments > 2 * LIMITS.maxAtomicItems, 'MSET can name the maximum number of keys');
+assert(LIMITS.maxStagedMessageBytes > 2 * LIMITS.maxAtomicBytes, 'a staged program can consist of keys');
 assert(LIMITS.maxRedisRequestsInFlight < LIMITS.maxRequestsInFlight, 'Redis clients leave others their places');

@@ -1,22 +1,23 @@
 /** Describes a node as its Redis clients see it, including where they reach it. */
-import type { PubSub } from '../links/pubsub/pubsub.js';
-import { FunctionLibraries } from '../redis/functions/function-libraries.js';
-import { ClientPause } from '../redis/server/client-pause.js';
-import type { RedisNode } from '../redis/server/redis-client.js';
-import type { NodeScripts } from '../redis/scripts/node-scripts.js';
-import type { SlotOwners } from '../redis/server/slot-owners.js';
-import { Tunings } from '../redis/commands/tunings.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { isLoopback, parseAddress } from '../base/address.js';
+import { LIMITS } from '../base/limits.js';
+import type { PubSub } from '../links/pubsub/pubsub.js';
+import { Tunings } from '../redis/commands/tunings.js';
+import { FunctionLibraries } from '../redis/functions/function-libraries.js';
+import type { NodeScripts } from '../redis/scripts/node-scripts.js';
+import { ClientPause } from '../redis/server/client-pause.js';
+import type { RedisNode } from '../redis/server/redis-client.js';
+import type { SlotOwners } from '../redis/server/slot-owners.js';
 import type { NodeRegistry } from '../service/node-registry.js';
+import { ownResidentBytes } from '../system/resident-memory.js';
 import type { NodeBackups } from './backup/node-backups.js';
 import type { NodeConfig } from './config.js';
-import { VERSION } from './version.js';
 import { DerivedMemoryRules } from './memory-limit.js';
-import { LIMITS } from '../base/limits.js';
 import type { NodePlane } from './node-plane.js';
-import { ownResidentBytes } from '../system/resident-memory.js';
 import type { NodeSettings } from './node-settings.js';
+import { stagesEverything } from './stage-everything.js';
+import { VERSION } from './version.js';
 
 export interface RedisNodeDeps {
   readonly config: NodeConfig;
@@ -66,6 +67,7 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     backups: deps.backups,
     tunings: new Tunings(),
     servesUsersOnly: servesUsersOnly(config, listen),
+    stagesEverything: stagesEverything(),
     hangsUp: config.redisHangsUp && serverMode !== 'sentinel',
     runId,
     version: VERSION,

@@ -29,6 +29,7 @@ function describeNode(service: RpcServer, scripts: NodeScripts, owners: SlotOwne
     owners,
     servesUsersOnly: false,
     hangsUp: false,
+    stagesEverything: false,
     service,
     ...identity,
     scripts,

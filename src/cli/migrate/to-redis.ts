@@ -1,15 +1,15 @@
 /** Writes a capture of the cluster to a Redis, a Valkey or a Redis Cluster. */
 import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../base/errors.js';
+import type { LeftOut } from '../../base/left-out.js';
 import { finished } from '../../base/paced.js';
-import { keyBeside } from '../../redis/collections/put-collection.js';
 import { crc64 } from '../../redis/dump/crc64.js';
 import type { BackLengths } from '../../redis/dump/packed-lists.js';
 import type { Capture, CapturedKey, RdbFormat } from '../../redis/dump/write-rdb.js';
 import { needsActiveTimes } from '../../redis/dump/write-streams.js';
+import { keyBeside } from '../../redis/exec/temporary-key.js';
 import type { Progress } from '../output/progress.js';
 import type { Question, RedisConnection } from '../redis-source/connection.js';
-import type { LeftOut } from '../../base/left-out.js';
 import type { Primaries } from '../redis-source/primaries.js';
 
 const BATCH_KEYS = 2_000;

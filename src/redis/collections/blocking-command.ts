@@ -1,8 +1,9 @@
 /** Implements blocking commands, which wait until a key has data. In scripts and transactions they do not block. */
+import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import type { Finding } from '../../service/waiting/waits.js';
-import { canBeAtomic, countFallback } from '../exec/atomicity.js';
 import { isStorableKey } from '../../store/request-checks.js';
+import { canBeAtomic } from '../exec/atomicity.js';
 import {
   type Command,
   CommandError,
@@ -11,10 +12,11 @@ import {
   toCommand,
   WRONG_TYPE,
 } from '../exec/command.js';
-import { TooLargeForOneStep, YIELDED } from '../exec/command-call.js';
+import { TooLargeForOneStep, YIELDED } from '../exec/command-reply.js';
 import type { Handler } from '../exec/handler.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { runHandler } from '../exec/run-command.js';
+import { countFallback } from '../fallback/index.js';
 import { failureReply } from '../resp/error-replies.js';
 import type { Reply } from '../resp/replies.js';
 import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
@@ -48,7 +50,7 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
       const waitMs = timeoutIn(timeout(args));
       const keys = (waitsFor?.(args) ?? keysAmong(command, args)).filter(isStorableKey);
       const isAtomic = canBeAtomic(client, keys);
-      // An element that is too large for a cross-partition transaction is popped key by key.
+      // Without staged batches, an element that is too large for two-phase commit is popped key by key.
       const tryAll = async (yields: boolean): Promise<Reply | undefined> => {
         try {
           return isAtomic ? await runHandler(client, command, args, yields ? keys : undefined) : undefined;
@@ -186,7 +188,7 @@ function isNothing(reply: Reply): boolean {
 
 function isWrongType(reply: Reply): boolean {
   if (typeof reply !== 'object' || reply === null || !('type' in reply) || reply.type !== 'written') return false;
-  return Buffer.from(reply.bytes).toString('latin1').startsWith(`-${WRONG_TYPE}`);
+  return toLatin1(reply.bytes.subarray(0, 1 + WRONG_TYPE.length)) === `-${WRONG_TYPE}`;
 }
 
 /**

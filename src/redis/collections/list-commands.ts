@@ -16,15 +16,15 @@ import {
   MAX_INT64,
   NO_KEYS,
   positive,
-  syntaxError,
   type RepeatedElements,
+  syntaxError,
   toCommand,
   word,
 } from '../exec/command.js';
 import { type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
+import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { countingElements } from './field-reads.js';
-import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom'];

@@ -10,9 +10,8 @@ import type { Keyspace } from '../../store/keyspace.js';
 import { List } from '../../types/list.js';
 import { SortedSet } from '../../types/sorted-set.js';
 import { listedKeyBuilder } from '../commands/script-commands.js';
-import { executeAtomically } from '../exec/atomic-commands.js';
-import { countFallback, spansPartitions } from '../exec/atomicity.js';
-import { replyIn } from '../exec/command-call.js';
+import { executeAtomically } from '../exec/atomic-program.js';
+import { canBeAtomic, spansPartitions } from '../exec/atomicity.js';
 import {
   arg,
   type Command,
@@ -26,10 +25,11 @@ import {
   word,
   wrongType,
 } from '../exec/command.js';
+import { replyIn } from '../exec/command-reply.js';
 import { clearDestination, type CommandContext, type Handler } from '../exec/handler.js';
 import { runHandler } from '../exec/run-command.js';
-import { scatterGather } from '../exec/scatter-gather.js';
-import { isError, type Reply } from '../resp/replies.js';
+import { countFallback, scatterGather } from '../fallback/index.js';
+import { errorWord, isError, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { fieldValues } from './field-reads.js';
 import { readAll } from './set-commands.js';
@@ -201,11 +201,13 @@ function sortByOthers(
 ): Promise<Reply> {
   return client.requests.alone(async (ask) => {
     const { keys, words, readsOnly } = listedKeyBuilder(client, { command, args });
-    if (spansPartitions(client) && keys.length > 0) {
-      const replies = await executeAtomically(client, ask, keys, { watched: [], commands: [words], readsOnly });
-      const reply = Array.isArray(replies) ? replyIn(replies) : undefined;
-      // A failed SORT has no effect, and the cause may be a limit that only scripts have.
-      if (reply !== undefined && !isError(reply)) return reply;
+    const { stagedBatches } = client.node.service.features;
+    if ((stagedBatches ? canBeAtomic(client, keys) : spansPartitions(client)) && keys.length > 0) {
+      const list = { watched: [], commands: [words], protocol: client.protocol, readsOnly };
+      const replies = await executeAtomically(client, ask, keys, list);
+      const reply = replies === 'tooLarge' ? undefined : replyIn(replies);
+      // A failed SORT has no effect. In an older cluster, the cause may be a limit that only scripts have.
+      if (reply !== undefined && (!isError(reply) || (stagedBatches && errorWord(reply) !== 'CROSSSLOT'))) return reply;
     }
     const reply = await scatterGather(ask, handler, args, client.protocol);
     countFallback(client, 'gather');

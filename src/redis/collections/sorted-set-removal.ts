@@ -5,7 +5,7 @@ import { ALWAYS } from '../../store/requests.js';
 import { SortedSet } from '../../types/sorted-set.js';
 import { arg, type Command, type CommandRow, integer } from '../exec/command.js';
 import { type Handler, notifyRemoval } from '../exec/handler.js';
-import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
+import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
 /** The most members removed atomically. This many take a node a few tenths of a second. */

@@ -8,16 +8,16 @@ import {
   CommandError,
   type CommandFlag,
   type CommandRow,
+  COUNTED_ELEMENTS,
   integer,
   syntaxError,
-  COUNTED_ELEMENTS,
   toCommand,
   word,
 } from '../exec/command.js';
 import type { CommandContext } from '../exec/handler.js';
+import { A_STEP, removingCommand } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { countingElements } from './field-reads.js';
-import { A_STEP, removingCommand } from './removal-in-steps.js';
 import { invalidId, readId, readRange } from './stream-id.js';
 
 const READ: readonly CommandFlag[] = ['readonly'];

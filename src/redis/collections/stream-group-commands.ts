@@ -11,16 +11,16 @@ import {
   CommandError,
   type CommandFlag,
   type CommandRow,
+  COUNTED_ELEMENTS,
   integer,
   integerFrom,
   syntaxError,
-  COUNTED_ELEMENTS,
   toCommand,
   word,
 } from '../exec/command.js';
 import type { CommandContext } from '../exec/handler.js';
+import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
-import { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 import { entryReply } from './stream-commands.js';
 import { readId, readRange } from './stream-id.js';
 import { consumerOf } from './stream-read.js';

@@ -6,15 +6,14 @@ import type { Collection } from '../../store/collection.js';
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, FOREVER, type Lifetime, type PinnedValue, type SeenKey } from '../../store/requests.js';
 import { compacted } from '../../types/elements.js';
-import { putCollection } from '../collections/put-collection.js';
 import {
   decodeInPieces,
+  type DumpedValue,
   DumpError,
   dumpInPieces,
   dumpOfParts,
-  encodeDump,
   encodeCollectionDump,
-  type DumpedValue,
+  encodeDump,
 } from '../dump/dump-format.js';
 import {
   arg,
@@ -30,6 +29,7 @@ import {
 import type { CommandContext, Handler } from '../exec/handler.js';
 import { Pace } from '../exec/pacing.js';
 import { runHandler } from '../exec/run-command.js';
+import { putCollection } from '../fallback/index.js';
 import { joined } from '../resp/large-replies.js';
 import { OK, type Pieces, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
@@ -124,7 +124,7 @@ function* restore(context: CommandContext, args: readonly Buffer[]): Paced<Reply
 }
 
 /**
- * Runs a lone RESTORE of any size. The payload is decoded here in pieces, and the connection's other requests for
+ * Runs a lone RESTORE before cluster version 10. The payload is decoded here in pieces, and the connection's other requests for
  * the key wait meanwhile.
  */
 function restoreInPieces(client: RedisClient, args: readonly Buffer[]): Promise<Reply> {
@@ -180,7 +180,7 @@ function keyExists(): never {
   throw new CommandError('BUSYKEY Target key name already exists.');
 }
 
-const DUMP = toCommand('generic', {
+const DUMP: Command = toCommand('generic', {
   name: 'dump',
   arity: 2,
   flags: ['readonly'],
@@ -189,7 +189,7 @@ const DUMP = toCommand('generic', {
   summary: 'Serializes a value in the RDB format, for RESTORE',
   isDirect: true,
   handler: dump,
-  run: dumpInPlace,
+  run: (client, args) => (client.node.stagesEverything ? runHandler(client, DUMP, args) : dumpInPlace(client, args)),
 });
 
 const RESTORE: Command = toCommand('generic', {
@@ -200,10 +200,11 @@ const RESTORE: Command = toCommand('generic', {
   usage: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
   summary: 'Creates a key from the output of DUMP, from this or another server',
   handler: restore,
-  run: (client, args) =>
-    client.node.service.features.collections && arg(args, 2).length <= SMALL_DUMP_BYTES
-      ? runHandler(client, RESTORE, args)
-      : restoreInPieces(client, args),
+  run(client, args) {
+    const { stagedBatches, collections } = client.node.service.features;
+    const isAtomic = stagedBatches || (collections && arg(args, 2).length <= SMALL_DUMP_BYTES);
+    return isAtomic ? runHandler(client, RESTORE, args) : restoreInPieces(client, args);
+  },
 });
 
 export const DUMP_COMMANDS: readonly Command[] = [DUMP, RESTORE];

@@ -7,7 +7,7 @@ import { readAll } from '../collections/set-commands.js';
 import { arg, type Command, CommandError, MAX_INT64, toCommand, word } from '../exec/command.js';
 import { helpOf } from '../exec/command-rows.js';
 import type { CommandContext } from '../exec/handler.js';
-import { scatterGather } from '../exec/scatter-gather.js';
+import { scatterGather } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 

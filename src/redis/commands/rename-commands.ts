@@ -1,28 +1,18 @@
-/**
- * Implements RENAME, RENAMENX, COPY and MOVE.
- *
- * Keys in the same hash slot are changed atomically on the node that owns them. Other keys, large strings and large
- * copies are copied first, and the source is then deleted if it has not changed since. A crash in between leaves both
- * keys, never neither.
- */
-import { asDcacheError } from '../../base/errors.js';
-import { LIMITS } from '../../base/limits.js';
+/** Implements RENAME, RENAMENX, COPY and MOVE. */
 import { NOT_YET } from '../../compat/old-request-emulation.js';
-import type { Ask, KvAnswer } from '../../service/ask.js';
-import { readInPages } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
 import { databaseOf, keyIn, nameOf } from '../../store/databases.js';
-import { eachFieldIn, type Field, fieldsIn } from '../../store/hashes/fields.js';
+import { fieldsIn } from '../../store/hashes/fields.js';
 import { anyIn } from '../../store/hashes/hash-answers.js';
-import { ALWAYS, type Condition, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
-import { putCollection } from '../collections/put-collection.js';
-import { executeAtomically } from '../exec/atomic-commands.js';
-import { canBeAtomic, countFallback, spansPartitions } from '../exec/atomicity.js';
+import { ALWAYS, type KeyRequest, type Lifetime } from '../../store/requests.js';
+import { executeAtomically } from '../exec/atomic-program.js';
+import { canBeAtomic, spansPartitions } from '../exec/atomicity.js';
 import {
   arg,
   type Command,
   CommandError,
   type CommandRow,
+  lifetimeUntil,
   ONE_KEY,
   syntaxError,
   toCommand,
@@ -30,29 +20,19 @@ import {
 } from '../exec/command.js';
 import { databaseNumber, requireDatabase } from '../exec/database-number.js';
 import type { CommandContext } from '../exec/handler.js';
-import { Pace } from '../exec/pacing.js';
-import { joined } from '../resp/large-replies.js';
+import { countFallback, type KeyTransfer, transferInSteps, type TransferOutcome } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 
-interface Transfer {
-  /** The source and target keys, in the form that the store uses. */
-  readonly from: Buffer;
-  readonly to: Buffer;
-  /** Whether the source is deleted. */
-  readonly moves: boolean;
-  /** Whether an existing target is overwritten. */
-  readonly replaces: boolean;
+interface Transfer extends KeyTransfer {
   /** The first part of the event names. */
   readonly events: 'rename' | 'move' | 'copy';
   /**
    * Builds the reply for each outcome: success, an existing target that is kept, or a missing source. May throw a
    * CommandError.
    */
-  readonly toReply: (outcome: Outcome) => Reply;
+  readonly toReply: (outcome: TransferOutcome) => Reply;
 }
-
-type Outcome = 'done' | 'occupied' | 'missing';
 
 function rename(replaces: boolean) {
   return (args: readonly Buffer[]): Transfer => ({
@@ -131,10 +111,6 @@ export function moveSilently({ keyspace }: CommandContext, from: Buffer, to: Buf
   );
 }
 
-/** The maximum number of attempts for a value that other clients keep changing. */
-const MOST_TRIES = 1_000;
-const BYTES_A_TRY = 16 * 1024;
-
 interface Copied {
   /** Undefined for a string. */
   readonly of: Collection | undefined;
@@ -150,10 +126,6 @@ function writesOf(key: Uint8Array, { of, value }: Copied, lifetime: Lifetime): r
   ];
 }
 
-function lifetimeUntil(expiresAtMs: number | null): Lifetime {
-  return expiresAtMs === null ? FOREVER : { type: 'until', atMs: expiresAtMs };
-}
-
 function run(client: RedisClient, command: string, args: readonly Buffer[], transfer: Transfer): Promise<Reply> {
   const { service } = client.node;
   const { from, to } = transfer;
@@ -165,110 +137,19 @@ function run(client: RedisClient, command: string, args: readonly Buffer[], tran
   const keys = [from, to];
   return client.requests.alone(async (ask) => {
     if (canBeAtomic(client, keys)) {
-      const list = { watched: [], commands: [[Buffer.from(command), ...args]], readsOnly: false };
+      const list = {
+        watched: [],
+        commands: [[Buffer.from(command), ...args]],
+        protocol: client.protocol,
+        readsOnly: false,
+      };
       const answer = await executeAtomically(client, ask, keys, list);
       if (typeof answer === 'object')
         return { type: 'written', bytes: 'refused' in answer ? answer.refused : answer[0]! };
     }
     countFallback(client, 'rename');
-    return transfer.toReply(await inSteps(ask, transfer, spansPartitions(client)));
+    return transfer.toReply(await transferInSteps(ask, transfer, spansPartitions(client)));
   });
-}
-
-/**
- * Copies the value, and then deletes the source.
- * @param swapsAtomically Whether a collection may appear under its new name in the transaction that deletes the source.
- */
-export async function inSteps(
-  ask: Ask,
-  { from, to, moves, replaces }: Omit<Transfer, 'events' | 'toReply'>,
-  swapsAtomically = false,
-): Promise<Outcome> {
-  /** The copy, if the source has changed since it was made. */
-  let outdated: SeenKey | undefined;
-  for (let tries = 0; tries < MOST_TRIES; tries++) {
-    const source = await ask({ type: 'inspect', key: from });
-    // Somebody else has deleted it since it was copied: that came after.
-    if (source.type !== 'inspect' || !source.found) return outdated === undefined ? 'missing' : 'done';
-    if (from.equals(to)) return replaces ? 'done' : 'occupied';
-    const { version, expiresAtMs, valueBytes, fieldCount } = source;
-    const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
-    // Each try of a large one takes long.
-    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_A_TRY);
-    const found =
-      of !== undefined && valueBytes > LIMITS.maxValueBytes
-        ? await readInPages(ask, from, of)
-        : await valueOf(ask, from, of);
-    if (found?.version !== version) continue;
-    if (swapsAtomically && moves && of !== undefined && outdated === undefined) {
-      const fields = 'value' in found ? eachFieldIn(found.value) : found.fields;
-      const copied = { of, fields, lifetime: lifetimeUntil(expiresAtMs) };
-      const seen = { key: from, version, expiresAtMs };
-      if ((await putCollection(ask, to, copied, replaces ? [] : [missing(to)], seen)) !== undefined) return 'done';
-      const target = await ask({ type: 'inspect', key: to });
-      if (!replaces && target.type === 'inspect' && target.found) return 'occupied';
-      continue;
-    }
-    const condition: Condition = replaces
-      ? ALWAYS
-      : outdated === undefined
-        ? { type: 'absent' }
-        : { type: 'version', version: outdated.version };
-    const written = await write(ask, to, of, found, expiresAtMs, condition);
-    if (written === undefined) return 'occupied';
-    if (!moves) return 'done';
-    const unchanged = [{ key: from, version, expiresAtMs }];
-    const requests = [{ type: 'delete', key: from, condition: ALWAYS } as const];
-    const deleted = await ask({ type: 'transaction', key: from, unchanged, requests });
-    if (deleted.type === 'transaction' && deleted.replies !== null) return 'done';
-    outdated = { key: to, version: written, expiresAtMs };
-  }
-  throw new CommandError('ERR the key changes faster than it can be copied; it still exists, and a copy may exist too');
-}
-
-/** Reads a value and its version. Returns undefined if the key is gone or has another type by now. */
-async function valueOf(
-  ask: Ask,
-  key: Uint8Array,
-  of: Collection | undefined,
-): Promise<{ readonly value: Uint8Array; readonly version: number } | undefined> {
-  let answer: KvAnswer;
-  try {
-    answer = await ask({ type: 'get', key, pin: true, ...(of && { hash: { type: 'all', of } }) });
-  } catch (error) {
-    if (asDcacheError(error).code === 'WRONG_TYPE') return undefined;
-    throw error;
-  }
-  if (answer.type === 'get')
-    return answer.value === null ? undefined : { value: answer.value, version: answer.version };
-  if (answer.type !== 'pinned') return undefined;
-  return { value: await new Pace().through(joined(answer.value)), version: answer.version };
-}
-
-/** Writes the copy and returns the key's new version, or undefined if the condition does not hold. */
-async function write(
-  ask: Ask,
-  key: Uint8Array,
-  of: Collection | undefined,
-  copied: { readonly value: Uint8Array } | { readonly fields: readonly Field[] },
-  expiresAtMs: number | null,
-  condition: Condition,
-): Promise<number | undefined> {
-  const lifetime = lifetimeUntil(expiresAtMs);
-  if (of === undefined && 'value' in copied) {
-    const set = await ask({ type: 'set', key, value: copied.value, lifetime, condition, returnOld: false });
-    return set.type === 'set' && set.applied ? set.version : undefined;
-  }
-  const unchanged =
-    condition.type === 'always'
-      ? []
-      : [condition.type === 'version' ? { key, version: condition.version, expiresAtMs } : missing(key)];
-  const fields = 'value' in copied ? eachFieldIn(copied.value) : copied.fields;
-  return putCollection(ask, key, { of: of ?? 'hash', fields, lifetime }, unchanged);
-}
-
-function missing(key: Uint8Array): SeenKey {
-  return { key, version: 0, expiresAtMs: null };
 }
 
 type Row = Omit<CommandRow, 'run' | 'handler'> & {
@@ -282,7 +163,7 @@ const ROWS: readonly Row[] = [
     flags: ['write'],
     since: '1.0.0',
     usage: 'key newkey',
-    summary: 'Renames a key, overwriting the target; atomic, except for strings above 1 MiB',
+    summary: 'Renames a key, overwriting the target',
     transfer: rename(true),
   },
   {

@@ -12,22 +12,22 @@ import { nameOf } from '../../store/databases.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import type { Script } from '../../store/requests.js';
 import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
+import { executeScript } from '../exec/atomic-program.js';
 import { canBeAtomic } from '../exec/atomicity.js';
 import {
   arg,
+  type Command,
   CommandError,
+  type CommandFlag,
   crossSlot,
   int64,
   integerFrom,
   NO_KEYS,
   word,
-  type Command,
-  type CommandFlag,
 } from '../exec/command.js';
 import { runBatched } from '../exec/command-batch.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { forEachKey } from '../exec/multi-key.js';
-import { askWithRetries, possibleRetries } from '../exec/program-retries.js';
 import { failureReply } from '../resp/error-replies.js';
 import { errorReply, isWritten, OK, type Reply } from '../resp/replies.js';
 import { makeLists, wantedLists } from '../scripts/key-lists.js';
@@ -219,7 +219,7 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
   if (!canBeAtomic(client, keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
   const byItself = async (askNow: Ask, whole: Script): Promise<Uint8Array> => {
-    const { encodedReply } = await askWithRetries(askNow, named, whole, possibleRetries(service));
+    const encodedReply = await executeScript(client, askNow, named, whole);
     return withLists(call, text, encodedReply, askNow);
   };
   if (ask !== undefined) return byItself(ask, scriptWith(text));

@@ -6,16 +6,18 @@ import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import type { Ask } from '../../service/ask.js';
-import { SWAP_LABEL, TEMPORARY_MARK } from '../../service/whole-collections.js';
+import { SWAP_LABEL } from '../../service/whole-collections.js';
 import { keyIn } from '../../store/databases.js';
-import { keyBeside } from '../collections/put-collection.js';
-import { executeAtomically } from '../exec/atomic-commands.js';
-import { countFallback } from '../exec/atomicity.js';
+import { executeAtomically } from '../exec/atomic-program.js';
 import { ALL_KEYS, arg, type Command, CommandError, integerFrom, NO_KEYS, toCommand } from '../exec/command.js';
 import { databaseNumber } from '../exec/database-number.js';
+import { isTooLarge } from '../exec/program-request.js';
+import { NoMemoryToStage } from '../exec/staged-request.js';
+import { keyBeside } from '../exec/temporary-key.js';
+import { countFallback, swapInSteps } from '../fallback/index.js';
 import { isError, OK, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { inSteps, moveSilently } from './rename-commands.js';
+import { moveSilently } from './rename-commands.js';
 
 const NAMES_A_TRANSACTION = 1_000;
 /** The names are listed first, because a scan would meet the moved keys again. */
@@ -69,9 +71,13 @@ async function namesIn(client: RedisClient, databases: readonly number[]): Promi
 /** Yields the number of names in each completed step. A transaction that is too large is halved. */
 async function* swapAll(client: RedisClient, ask: Ask, swaps: readonly Swap[]): AsyncGenerator<number> {
   const commands = swaps.map((swap) => [fromLatin1(SWAP_KEYS.name), ...swap]);
-  const answer = await executeAtomically(client, ask, swaps.flat(), { watched: [], commands, readsOnly: false });
-  if (typeof answer === 'object') {
-    const failure = 'refused' in answer ? answer.refused : answer.find((bytes) => isError({ type: 'written', bytes }));
+  const list = { watched: [], commands, protocol: client.protocol, readsOnly: false };
+  const answer = await executeAtomically(client, ask, swaps.flat(), list).catch((error: unknown) => {
+    if (isTooLarge(error) || error instanceof NoMemoryToStage) return 'tooLarge' as const;
+    throw error;
+  });
+  if (typeof answer === 'object' && !('refused' in answer)) {
+    const failure = answer.find((bytes) => isError({ type: 'written', bytes }));
     if (failure !== undefined) throw new CommandError(toLatin1(failure).slice(1).trimEnd());
     yield swaps.length;
   } else if (swaps.length > 1) {
@@ -79,29 +85,8 @@ async function* swapAll(client: RedisClient, ask: Ask, swaps: readonly Swap[]): 
     yield* swapAll(client, ask, swaps.slice(swaps.length >> 1));
   } else {
     countFallback(client, 'rename');
-    for (const swap of swaps) await swapInSteps(ask, swap);
+    for (const swap of swaps) await swapInSteps(ask, ...swap);
     yield 1;
-  }
-}
-
-/** Swaps values that are too large for a transaction. After a failure, the first value is moved back if its key is free. */
-async function swapInSteps(ask: Ask, [first, second, spare]: Swap): Promise<void> {
-  const move = (from: Buffer, to: Buffer, replaces = true): Promise<unknown> =>
-    inSteps(ask, { from, to, moves: true, replaces }, true);
-  try {
-    for (const [from, to] of movesOf([first, second, spare])) await move(from, to);
-  } catch (error) {
-    if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
-    const isUndone = await move(spare, first, false)
-      .then(() => ask({ type: 'inspect', key: spare }))
-      .then(
-        (left) => left.type === 'inspect' && !left.found,
-        () => false,
-      );
-    if (isUndone) throw error;
-    throw new CommandError(
-      `ERR a value of the first database may remain under its name followed by '${TEMPORARY_MARK}'. The cause: ${error.message}`,
-    );
   }
 }
 
@@ -145,7 +130,7 @@ export const SWAPDB_COMMAND: Command = toCommand('generic', {
   since: '4.0.0',
   needs: 'valkey9Commands',
   usage: 'index1 index2',
-  summary: 'Exchanges the keys of two databases; atomic up to 1,000 names and 1 MiB, and otherwise for each name',
+  summary: 'Exchanges the keys of two databases; atomic up to 1,000 names and 256 MiB, and otherwise for each name',
   isBarrier: true,
   run: swapDatabases,
 });

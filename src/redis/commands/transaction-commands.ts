@@ -1,20 +1,27 @@
 /** Implements MULTI and its related commands. exec/transaction.ts executes what they have queued. */
+import { getHeapStatistics } from 'node:v8';
+import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
+import { filterPaced, forEachPaced } from '../../base/paced.js';
 import { missingCommandError } from '../../compat/version-gate.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import { ALL_KEYS, type Command, CommandError, type CommandFlag, NO_KEYS } from '../exec/command.js';
 import { databaseBehind } from '../exec/database-number.js';
 import { forEachKey } from '../exec/multi-key.js';
+import { Pace } from '../exec/pacing.js';
 import { runTransaction } from '../exec/transaction.js';
+import { argumentBytes } from '../exec/unit-size.js';
 import { seeKey } from '../exec/watched-keys.js';
 import { errorReply, OK, type Reply } from '../resp/replies.js';
-import type { WatchedKey } from '../scripts/program.js';
+import { textOf, type WatchedKey } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient, RedisNode, Transaction } from '../server/redis-client.js';
 
 const FLAGS: readonly CommandFlag[] = ['fast', 'loading', 'stale'];
 const QUEUED: Reply = { type: 'status', text: 'QUEUED' };
 /** The memory overhead of an argument, in addition to its bytes. */
 const ARGUMENT_BYTES = 100;
+/** Small arguments consist mostly of that overhead, which is on the heap. */
+const MAX_QUEUED_BYTES = Math.min(LIMITS.maxRedisQueuedBytes, Math.floor(getHeapStatistics().heap_size_limit / 3));
 
 function begin(client: RedisClient): Reply {
   if (client.transaction !== undefined) throw new CommandError('ERR MULTI calls can not be nested');
@@ -22,13 +29,14 @@ function begin(client: RedisClient): Reply {
   return OK;
 }
 
-/** Queues a command until EXEC. There may be half a million, so they are not processed yet. */
+/** Queues a command until EXEC. There may be millions, so they are not processed yet. */
 export function enqueue(node: RedisNode, transaction: Transaction, queued: QueuedCommand): Reply {
   const { command, args } = queued;
-  transaction.bytes += args.reduce((sum, { length }) => sum + length + ARGUMENT_BYTES, 0);
-  if (transaction.bytes > LIMITS.maxRedisRequestBytes) {
+  transaction.bytes += argumentBytes(args) + (1 + args.length) * ARGUMENT_BYTES;
+  if (transaction.bytes > MAX_QUEUED_BYTES) {
     transaction.isBroken = true;
-    return errorReply(`ERR a transaction has at most ${LIMITS.maxRedisRequestBytes} bytes`);
+    transaction.queued.length = 0;
+    return errorReply(`ERR a transaction has at most ${MAX_QUEUED_BYTES} bytes`);
   }
   if (command.name === 'select') transaction.database = databaseBehind(node, transaction.database, args);
   transaction.queued.push(queued);
@@ -61,9 +69,11 @@ function execute(client: RedisClient): Promise<Reply> {
 
 async function watch(client: RedisClient, keys: readonly Buffer[]): Promise<Reply> {
   if (client.transaction !== undefined) throw new CommandError('ERR WATCH inside MULTI is not allowed');
-  const known = new Set(client.watched.map(({ key }) => Buffer.from(key).toString('latin1')));
-  const added = keys.filter((key) => isStorableKey(key) && !known.has(key.toString('latin1')));
-  client.watched = [...client.watched, ...(await forEachKey(added, (key) => seeKey(client.requests, key)))];
+  const pace = new Pace();
+  const known = new LargeMap<true>();
+  await pace.through(forEachPaced(client.watched, ({ key }) => known.set(textOf(key), true)));
+  const added = await pace.through(filterPaced(keys, (key) => isStorableKey(key) && !known.has(textOf(key))));
+  client.watched = client.watched.concat(await forEachKey(added, (key) => seeKey(client.requests, key)));
   return OK;
 }
 

@@ -1,4 +1,4 @@
-/** Decides whether a client's keys can be used atomically, and counts the commands that fall back to steps. */
+/** Decides whether a client's keys can be used atomically. */
 import type { RedisClient } from '../server/redis-client.js';
 
 /** Returns whether the client's commands are atomic whichever keys they use. The Redis Cluster port keeps to hash slots. */
@@ -8,11 +8,4 @@ export function spansPartitions({ node }: RedisClient): boolean {
 
 export function canBeAtomic(client: RedisClient, keys: readonly Uint8Array[]): boolean {
   return spansPartitions(client) || client.node.service.areTogether(keys);
-}
-
-export function countFallback(
-  { node }: RedisClient,
-  kind: 'transaction' | 'keys' | 'gather' | 'elements' | 'rename',
-): void {
-  node.service.metrics.counter('nonAtomicFallbacks', { kind }).add();
 }

@@ -17,7 +17,8 @@ import { requestsOf } from './direct-command.js';
 import { runDirectTransaction } from './direct-transaction.js';
 import { LoneBatch, type LoneCommand } from './lone-command.js';
 import { type Batch, keepsOrderWhenForwarded, type OrderedRequests, SMALL_WRITE_BYTES } from './ordered-requests.js';
-import { askProgram } from './program-retries.js';
+import { askProgram } from './program-request.js';
+import { needsStaging } from './unit-size.js';
 import type { AccessKind } from './write-order.js';
 
 /** A command or script that may be batched. */
@@ -30,6 +31,8 @@ export interface BatchedCall {
   /** The number of arguments, each of which may be an element to add or remove. */
   readonly words: number;
   readonly bytes: number;
+  /** Whether it goes to the staged route at once. By default its keys and bytes decide. */
+  readonly isStaged?: boolean;
   /** The digest of a script, as in `BatchedProgram`. Undefined for a command. */
   readonly digest?: string;
   /** Set for a direct command. */
@@ -70,12 +73,14 @@ const REFUSALS: readonly ErrorCode[] = [
   'NOT_ALLOWED',
 ];
 
-export function runBatched({ requests, node }: RedisClient, call: BatchedCall): Promise<Reply> {
+export function runBatched(client: RedisClient, call: BatchedCall): Promise<Reply> {
+  const { requests, node } = client;
   const { keys, kind } = call;
   const [first] = keys;
   assert(first !== undefined, 'a call goes where its keys are');
   const key = call.usesOneKey ? first : undefined;
-  if (!node.service.features.scriptBatches) {
+  const isStaged = call.isStaged ?? needsStaging(client, { items: keys.length, elements: 0, bytes: call.bytes });
+  if (isStaged || !node.service.features.scriptBatches) {
     const work = (ask: Ask): Promise<Reply> => call.byItself(ask);
     return key === undefined ? requests.alone(work) : requests.change(key, kind, work);
   }

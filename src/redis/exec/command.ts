@@ -4,7 +4,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { Role } from '../../cluster/users/users.js';
 import type { Feature } from '../../compat/features.js';
 import type { Ask, KvAnswer } from '../../service/ask.js';
-import type { KeyRequest, Lifetime } from '../../store/requests.js';
+import { FOREVER, type KeyRequest, type Lifetime } from '../../store/requests.js';
 import { MAX_48_BITS } from '../../store/segments/record.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
@@ -145,6 +145,10 @@ export function endOf(ms: bigint): number {
 export function lifetimeAfter(ms: bigint): Lifetime {
   if (ms <= LIMITS.maxTtlMs) return { type: 'ttl', ttlMs: Number(ms) };
   return { type: 'until', atMs: endOf(BigInt(Date.now()) + ms) };
+}
+
+export function lifetimeUntil(expiresAtMs: number | null): Lifetime {
+  return expiresAtMs === null ? FOREVER : { type: 'until', atMs: expiresAtMs };
 }
 
 /** Returns the argument at `index`, whose presence the arity check has ensured. */

@@ -79,10 +79,16 @@ const BY_CLUSTER = new Set(
  * know yet. Such a node would run a script as in the first release, fail at the first key that the script builds, and
  * leave a job half done. A command also waits for the feature that it needs.
  */
-export function comesTooEarly({ authContext, node }: RedisClient, { name, needs }: Command): boolean {
+export function comesTooEarly({ authContext, node }: RedisClient, command: Command): boolean {
+  const { name, needs } = command;
   // The RPC server checks the other features, but cannot see which commands a program contains.
-  if (authContext.mustWait) return BY_CLUSTER.has(name) || needs === 'valkey9Commands';
+  if (authContext.mustWait) return BY_CLUSTER.has(name) || needs === 'valkey9Commands' || hasFallback(command);
   return needs !== undefined && !node.service.features[needs];
+}
+
+/** Returns whether an older cluster may run the command in steps. */
+function hasFallback({ handler, isDirect, elements, keys }: Command): boolean {
+  return handler !== undefined && (isDirect !== true || elements !== undefined || keys[1] < 0);
 }
 
 /**
@@ -99,8 +105,8 @@ export async function onceCaughtUp(
   try {
     await service.access.untilKnown();
   } catch (error) {
-    if (needs === undefined) client.cutOff();
-    throw error;
+    if (needs === undefined && BY_CLUSTER.has(name)) client.cutOff();
+    throw service.plane.shortage ?? error;
   }
   await service.untilFeature(needs ?? 'databases');
   authorize(client, command);

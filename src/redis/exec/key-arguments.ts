@@ -19,6 +19,8 @@ function keyPredicateOf({ keys, findKeys }: CommandFacts, args: readonly Buffer[
 export function keysAmong(command: CommandFacts, args: readonly Buffer[]): readonly Buffer[] {
   const { keys, findKeys } = command;
   if (keys[0] === 1 && keys[1] === 1 && findKeys === undefined) return args.slice(0, 1);
+  if (keys[0] === 1 && keys[1] === -1 && findKeys === undefined)
+    return keys[2] === 1 ? args : args.filter((_, place) => place % keys[2] === 0);
   const isKey = keyPredicateOf(command, args);
   return args.filter((_, place) => isKey(place));
 }

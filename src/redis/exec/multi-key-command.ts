@@ -1,21 +1,21 @@
-/**
- * Runs MGET, MSET, DEL and the like atomically at the plain port. Above the limits of a transaction, and at the Redis
- * Cluster port, each key gets a request of its own.
- */
+/** Runs MGET, MSET, DEL and the like atomically. Across hash slots at the Redis Cluster port, each key gets a request of its own. */
 import { LIMITS } from '../../base/limits.js';
+import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
+import { countFallback } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
 import type { CommandReplies } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { askCommands } from './atomic-commands.js';
-import { countFallback, spansPartitions } from './atomicity.js';
+import { canBeAtomic, spansPartitions } from './atomicity.js';
 import type { Command } from './command.js';
 import { runBatched } from './command-batch.js';
-import { CommandCall, replyIn } from './command-call.js';
+import { CommandCall } from './command-call.js';
+import { replyIn } from './command-reply.js';
 import { type RequestSender, runDirect } from './direct-command.js';
 import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
 import { keysAmong } from './key-arguments.js';
-import { exceeds } from './split-command.js';
+import { Pace } from './pacing.js';
+import { exceeds } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 
 /** Returns whether a direct command names several keys. */
@@ -30,44 +30,58 @@ export function runMultiKey(
   args: readonly Buffer[],
   keyByKey = (sender: RequestSender): Promise<Reply> => runDirect(sender, command, args),
 ): Promise<Reply> {
-  if (!isMultiKey(command, args) || !spansPartitions(client)) return keyByKey(client.requests);
+  const { service, stagesEverything } = client.node;
+  if (!isMultiKey(command, args) && !stagesEverything) return keyByKey(client.requests);
+  const keys = routingKeys(keysAmong(command, args));
+  const { stagedBatches } = service.features;
+  if (!(stagedBatches ? canBeAtomic(client, keys) : spansPartitions(client))) return keyByKey(client.requests);
   const fallBack = (sender: RequestSender): Promise<Reply> => {
     countFallback(client, 'keys');
     return keyByKey(sender);
   };
-  if (args.length > LIMITS.maxTransactionRequests * command.keys[2] || exceeds(args, LIMITS.maxTransactionBytes))
-    return fallBack(client.requests);
-  return runBatched(client, new MultiKeyCall(client, command, args, fallBack));
+  if (!stagedBatches && !fitsTransaction(command, args)) return fallBack(client.requests);
+  return runBatched(client, new MultiKeyCall(client, command, args, keys, fallBack));
+}
+
+function fitsTransaction({ keys }: Command, args: readonly Buffer[]): boolean {
+  return args.length <= LIMITS.maxTransactionRequests * keys[2] && !exceeds(args, LIMITS.maxTransactionBytes);
 }
 
 class MultiKeyCall extends CommandCall {
   private readonly fallBack: (sender: RequestSender) => Promise<Reply>;
 
-  constructor(client: RedisClient, command: Command, args: readonly Buffer[], fallBack: MultiKeyCall['fallBack']) {
-    super(client, command, args, routingKeys(keysAmong(command, args)), undefined);
+  constructor(
+    client: RedisClient,
+    command: Command,
+    args: readonly Buffer[],
+    keys: readonly Uint8Array[],
+    fallBack: MultiKeyCall['fallBack'],
+  ) {
+    super(client, command, args, keys, undefined);
     this.fallBack = fallBack;
     // Only a program spans hash slots, and reads without a log entry in raft mode.
-    const isStoreTransaction = this.kind !== 'read' && args.length % command.keys[2] === 0;
-    if (!isStoreTransaction || !isDirectCall({ command, args }) || !client.node.service.areTogether(this.keys))
+    const isStoreTransaction = !this.isStaged && this.kind !== 'read' && args.length % command.keys[2] === 0;
+    if (!isStoreTransaction || !isDirectCall({ command, args }) || !client.node.service.areTogether(keys))
       this.direct = undefined;
   }
 
-  override async byItself(ask: Ask): Promise<Reply> {
-    if (this.direct !== undefined) {
-      const replies = await runDirectTransaction(ask, [this.direct], []);
-      if (typeof replies === 'object') return replies[0] ?? null;
-    } else {
-      const { replies } = await askCommands(ask, this.keys, this.script());
-      if (replies !== 'tooLarge') return this.replyFor(replies);
-    }
-    return this.fallBack({ execute: ask });
+  protected override async tryOneStep(ask: Ask): Promise<Reply | undefined> {
+    if (this.direct === undefined) return super.tryOneStep(ask);
+    const replies = await runDirectTransaction(ask, [this.direct], []);
+    return typeof replies === 'object' ? (replies[0] ?? null) : undefined;
   }
 
-  protected override replyFor(replies: CommandReplies): Reply {
+  protected override async withoutStaging(ask: Ask): Promise<Reply> {
+    const reply = this.client.node.service.features.stagedBatches ? undefined : await this.tryOneStep(ask);
+    return reply === undefined ? this.fallBack({ execute: ask }) : reply;
+  }
+
+  override replyFor(replies: CommandReplies): Reply {
     const reply = replyIn(replies);
     if (this.command.name === 'mget' && reply.bytes[0] === ARRAY) {
-      const hits = countStrings(reply.bytes);
-      this.client.node.service.activity.onGets(hits, this.args.length - hits);
+      const count = (hits: number): void => this.client.node.service.activity.onGets(hits, this.args.length - hits);
+      if (this.isStaged) void new Pace().through(countStrings(reply.bytes)).then(count);
+      else count(finished(countStrings(reply.bytes)));
     }
     return reply;
   }
@@ -76,9 +90,10 @@ class MultiKeyCall extends CommandCall {
 const [ARRAY, BULK, MINUS, ZERO, LF] = [0x2a, 0x24, 0x2d, 0x30, 0x0a];
 
 /** Counts the strings in an encoded array of strings and nulls. */
-function countStrings(array: Uint8Array): number {
+function* countStrings(array: Uint8Array): Paced<number> {
   let count = 0;
-  for (let at = array.indexOf(LF) + 1; at > 0 && at < array.length;) {
+  for (let at = array.indexOf(LF) + 1, items = 1; at > 0 && at < array.length; items++) {
+    if (items % ITEMS_A_PIECE === 0) yield;
     let next = array.indexOf(LF, at) + 1;
     if (array[at] === BULK && array[at + 1] !== MINUS) {
       let length = 0;

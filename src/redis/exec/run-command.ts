@@ -7,21 +7,22 @@ import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import { isWrite } from '../../store/requests.js';
+import { mayFreeMemory, scatterGather } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
 import { decodeReplies } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
 import { canBeAtomic } from './atomicity.js';
 import { type Command, crossSlot } from './command.js';
 import { runBatched } from './command-batch.js';
-import { CommandCall, kindOf, removesNamed, replyIn } from './command-call.js';
+import { CommandCall, isOnFields, kindOf } from './command-call.js';
+import { replyIn } from './command-reply.js';
 import { type Outcome, requestsOf, runDirect } from './direct-command.js';
 import { keysAmong } from './key-arguments.js';
 import { LoneCommand } from './lone-command.js';
 import { isMultiKey, runMultiKey } from './multi-key-command.js';
 import { type InOrder, SMALL_WRITE_BYTES } from './ordered-requests.js';
-import { encodedReplyIn, requestFor } from './program-retries.js';
-import { scatterGather } from './scatter-gather.js';
-import { exceeds } from './split-command.js';
+import { encodedReplyIn, isStoreFull, isTooLarge, requestFor } from './program-request.js';
+import { exceeds } from './unit-size.js';
 import { routingKeys } from './unstorable-keys.js';
 
 /** The receiver of a command's single request. */
@@ -41,10 +42,11 @@ export function startCommand(
   caller: CommandCaller,
 ): Reply | Promise<Reply> | undefined {
   const { requests } = client;
-  if (command.run !== undefined || args.length > ITEMS_A_PIECE) return runCommand(client, command, args);
+  if (command.run !== undefined || args.length > ITEMS_A_PIECE || client.node.stagesEverything)
+    return runCommand(client, command, args);
   if (command.isDirect === true) {
     if (isMultiKey(command, args)) return runMultiKey(client, command, args);
-    if (mayNeedSplitting(command, args)) return runHandler(client, command, args);
+    if (hasManyFields(command, args)) return runHandler(client, command, args);
     const all = requestsOf(command, args);
     const request = all[0];
     if (request === undefined || all.length > 1) return runDirect(requests, command, args);
@@ -62,36 +64,42 @@ export function startCommand(
   return requests.tryAskProgram(request, kindOf(command), caller) ? undefined : runHandler(client, command, args);
 }
 
-/** Returns the reply to a program that `startCommand` has sent, or undefined if it must be finished by `finishInSteps`. */
+/** Returns the reply to a program that `startCommand` has sent, or undefined if it needs `finishRefused`. */
 export function loneReplyFrom(command: Command, outcome: Outcome): Reply | undefined {
   if (!(outcome instanceof DcacheError)) {
     const replies = decodeReplies(encodedReplyIn(outcome));
     return replies === 'tooLarge' ? undefined : replyIn(replies);
   }
-  if (outcome.code === 'VALUE_TOO_LARGE') return undefined;
-  if (outcome.code === 'STORE_FULL' && ((command.delivers ?? command.inSteps) !== undefined || removesNamed(command)))
-    return undefined;
+  if (isTooLarge(outcome) || (isStoreFull(outcome) && mayFreeMemory(command))) return undefined;
   throw outcome;
 }
 
+/** Returns whether a direct command that `startCommand` has sent needs `finishRefused`. */
+export function mustEscalate({ node }: RedisClient, command: Command, outcome: Outcome): boolean {
+  return isTooLarge(outcome) && isOnFields(command) && node.service.features.stagedBatches;
+}
+
 /** Runs a command that was refused for its size, while it keeps its position in the connection's ordering. */
-export function finishInSteps(client: RedisClient, { command, args, protocol }: LoneCommand): Promise<Reply> {
-  return new CommandCall(client, command, args, keysAmong(command, args), undefined, protocol).byItself(
-    client.requests.askImmediately,
-  );
+export function finishRefused(
+  client: RedisClient,
+  { command, args, protocol }: LoneCommand,
+  refusal: Outcome,
+): Promise<Reply> {
+  const call = new CommandCall(client, command, args, keysAmong(command, args), undefined, protocol);
+  return call.byItself(client.requests.askImmediately, !isStoreFull(refusal));
 }
 
 export function runCommand(client: RedisClient, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
   if (command.run !== undefined) return command.run(client, args);
-  if (command.isDirect === true && !mayNeedSplitting(command, args)) return runMultiKey(client, command, args);
-  return runHandler(client, command, args);
+  if (command.isDirect === true && !isOnFields(command)) return runMultiKey(client, command, args);
+  const isPlain =
+    command.isDirect === true && !client.node.service.features.stagedBatches && !hasManyFields(command, args);
+  return isPlain ? runDirect(client.requests, command, args) : runHandler(client, command, args);
 }
 
 /** Returns whether a direct command is so large that it must keep its position in the ordering if it is refused. */
-function mayNeedSplitting({ elements, name }: Command, args: readonly Buffer[]): boolean {
-  return (
-    (elements !== undefined || name === 'hsetnx') && (args.length > ITEMS_A_PIECE || exceeds(args, SMALL_WRITE_BYTES))
-  );
+function hasManyFields(command: Command, args: readonly Buffer[]): boolean {
+  return isOnFields(command) && (args.length > ITEMS_A_PIECE || exceeds(args, SMALL_WRITE_BYTES));
 }
 
 /**

@@ -6,9 +6,10 @@ import { fromLatin1 } from '../../base/bytes.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import type { Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
-import { executeAtomically } from './atomic-commands.js';
+import { executeAtomically } from './atomic-program.js';
 import { type Command, NO_KEYS, toCommand } from './command.js';
-import { CommandCall, replyIn } from './command-call.js';
+import { CommandCall } from './command-call.js';
+import { replyIn } from './command-reply.js';
 import { keysAmong } from './key-arguments.js';
 
 /** Only nodes send this command. */
@@ -22,7 +23,7 @@ export const NO_TOUCH: Command = toCommand('connection', {
   summary: 'Keeps the following reads from counting as uses',
 });
 
-/** Returns undefined unless the command is a plain read of one key. A read that is too large for a list counts as a use. */
+/** Returns undefined unless the command is a plain read of one key. Before cluster version 10, a large read counts as a use. */
 export function tryReadUntouched(
   client: RedisClient,
   command: Command,
@@ -38,7 +39,7 @@ export function tryReadUntouched(
   const { protocol } = client;
   const commands = [[fromLatin1(NO_TOUCH.name)], [fromLatin1(name), ...args]];
   return client.requests.change(key, 'read', async (ask) => {
-    const replies = await executeAtomically({ protocol }, ask, keys, { watched: [], commands, readsOnly: true });
+    const replies = await executeAtomically(client, ask, keys, { watched: [], commands, protocol, readsOnly: true });
     if (typeof replies === 'object') return replyIn('refused' in replies ? replies : replies.slice(1));
     return new CommandCall(client, command, args, keys, undefined, protocol).byItself(ask);
   });

@@ -5,6 +5,8 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { type PendingBytes, pendingLists, writeRawPaced } from '../../base/paced-bytes.js';
 import type { Script, SeenKey } from '../../store/requests.js';
 import type { Protocol } from '../resp/replies.js';
 
@@ -135,12 +137,7 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
   const writer = scratch;
   writer.clear();
   writer.varint(watched.length);
-  for (const { key, version, expiresAtMs } of watched) {
-    writer
-      .lengthAndBytes(key)
-      .varint(version)
-      .varint(expiresAtMs === null ? 0 : expiresAtMs + 1);
-  }
+  for (const seen of watched) writeSeen(writer, seen);
   writer.varint(commands.length);
   for (const words of commands) {
     writer.varint(words.length);
@@ -150,6 +147,35 @@ export function encodeCommands({ watched, yields = [], commands, protocol }: Com
     for (const { stamp = EMPTY_BYTES } of watched) writer.lengthAndBytes(stamp);
   }
   return encoded({ text: LIST_TEXT, args: [takeScratch(), ...yields], protocol }, LIST_SIGN);
+}
+
+function writeSeen(writer: ByteWriter, { key, version, expiresAtMs }: SeenKey): void {
+  writer
+    .lengthAndBytes(key)
+    .varint(version)
+    .varint(expiresAtMs === null ? 0 : expiresAtMs + 1);
+}
+
+/** Works like `encodeCommands` for a list of any size, and copies each argument only once. */
+export function* pendingCommands({ watched, yields = [], commands, protocol }: CommandList): Paced<PendingBytes> {
+  const before = new ByteWriter().varint(watched.length);
+  yield* forEachPaced(watched, (seen) => writeSeen(before, seen));
+  before.varint(commands.length);
+  const words = yield* pendingLists(commands);
+  const after = new ByteWriter();
+  if (watched.some(({ stamp }) => stamp !== undefined))
+    yield* forEachPaced(watched, ({ stamp = EMPTY_BYTES }) => after.lengthAndBytes(stamp));
+  const head = new ByteWriter().uint8(LIST_SIGN + protocol).lengthAndBytes(LIST_TEXT);
+  head.varint(1 + yields.length).varint(before.length + words.length + after.length);
+  yield* forEachPaced(yields, (key) => after.lengthAndBytes(key));
+  return {
+    length: head.length + before.length + words.length + after.length,
+    *writeTo(writer) {
+      yield* writeRawPaced(writer.raw(head.written()), before.written());
+      yield* words.writeTo(writer);
+      yield* writeRawPaced(writer, after.written());
+    },
+  };
 }
 
 /**
@@ -319,6 +345,14 @@ export function decodeReplies(encodedReply: Uint8Array): CommandReplies {
   if (outcome === OUTCOME.changed) return 'changed';
   if (outcome !== OUTCOME.done) return { refused: encodedReply };
   return listIn(new ByteReader(encodedReply.subarray(1)), bytesIn);
+}
+
+export function* decodeRepliesPaced(encodedReply: Uint8Array): Paced<CommandReplies> {
+  if (encodedReply[0] !== OUTCOME.done) return decodeReplies(encodedReply);
+  const reader = new ByteReader(encodedReply.subarray(1));
+  const replies: Uint8Array[] = [];
+  for (let left = reader.varint(); left > 0; left--) if (replies.push(bytesIn(reader)) % ITEMS_A_PIECE === 0) yield;
+  return replies;
 }
 
 /** Converts bytes to a Lua string like toLatin1 (base/bytes.ts), but faster for long inputs. */

@@ -3,11 +3,13 @@ import type { Socket } from 'node:net';
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { type Logger, NULL_LOGGER } from '../../base/log.js';
 import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { DEFAULT_USER } from '../../cluster/users/users.js';
 import type { Subject } from '../../links/pubsub/channels.js';
 import type { PubSub } from '../../links/pubsub/pubsub.js';
 import type { AuthContext } from '../../service/access.js';
+import type { LiveSettings } from '../../service/live-settings.js';
 import type { NumberedPage } from '../../service/numbered-scan.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/waits.js';
@@ -25,7 +27,6 @@ import type { ClientPause } from './client-pause.js';
 import type { CommandStats } from './command-stats.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
-import type { LiveSettings } from '../../service/live-settings.js';
 
 /** Ends a blocked command without a reply. The connection is closed, so that the client retries elsewhere. */
 export const HUNG_UP: Reply = { type: 'no-array' };
@@ -63,6 +64,8 @@ export interface RedisNode {
   readonly servesUsersOnly: boolean;
   /** Whether a cluster failure closes the client's connection, as if Redis had died, instead of returning an error. */
   readonly hangsUp: boolean;
+  /** For tests: whether every command on keys runs as a staged batch, whatever its size. */
+  readonly stagesEverything: boolean;
   readonly scripts: {
     readonly texts: ScriptTexts;
     /** The scripts that use only their declared keys. */
@@ -133,6 +136,8 @@ export class RedisClient {
   watched: readonly WatchedKey[] = [];
   /** Undefined until the client first subscribes. */
   private subscriptions: Subscriptions | undefined;
+  /** The connection sets this. */
+  logger: Logger = NULL_LOGGER;
   /** Sends the client a push message. The connection sets this. */
   push: (bytes: Uint8Array) => void = () => undefined;
   /** Works like `push`, but ahead of replies that have not been sent yet. */

@@ -119,6 +119,7 @@ export class RedisConnection implements Holder, SocketReader {
     this.client = client;
     this.socket = socket;
     this.shared = shared;
+    client.logger = shared.logger;
     client.push = (bytes) => this.push(bytes);
     client.pushImmediately = (bytes) => {
       this.pushed.push(bytes);
@@ -493,7 +494,7 @@ export class RedisConnection implements Holder, SocketReader {
     try {
       const untouched = this.client.isNoTouch ? tryReadUntouched(this.client, command, args) : undefined;
       if (untouched !== undefined) return untouched;
-      const request = command.fastPath?.requestOf(args);
+      const request = node.stagesEverything ? undefined : command.fastPath?.requestOf(args);
       if (request !== undefined && requests.tryAskPlain(request, place)) return undefined;
       return startCommand(this.client, command, args, place);
     } catch (error) {

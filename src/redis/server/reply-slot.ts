@@ -9,7 +9,7 @@ import { type Outcome, replyFrom } from '../exec/direct-command.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { LoneCommand } from '../exec/lone-command.js';
 import { InOrder } from '../exec/ordered-requests.js';
-import { finishInSteps, loneReplyFrom } from '../exec/run-command.js';
+import { finishRefused, loneReplyFrom, mustEscalate } from '../exec/run-command.js';
 import { errorWord, isError, type Protocol, type Reply } from '../resp/replies.js';
 import type { RedisClient } from './redis-client.js';
 
@@ -66,22 +66,27 @@ export class ReplySlot extends InOrder {
   }
 
   onAnswer(outcome: Outcome): void {
-    const { command, args, lone } = this;
+    const { command, args } = this;
+    let { lone } = this;
     this.args = NO_ARGS;
     let reply: Reply | undefined;
     try {
       if (lone !== undefined) reply = loneReplyFrom(lone.command, outcome);
-      else if (command !== undefined && args !== NO_ARGS) reply = replyFrom(command, args, [outcome]);
-      else if (outcome instanceof DcacheError) reply = this.connection.failure(command, outcome);
+      else if (command !== undefined && args !== NO_ARGS) {
+        // Later writes to the key may already follow one that has its position in the log.
+        if (!this.isPlaced && mustEscalate(this.connection.client, command, outcome))
+          lone = new LoneCommand(command, args, this.protocol);
+        else reply = replyFrom(command, args, [outcome]);
+      } else if (outcome instanceof DcacheError) reply = this.connection.failure(command, outcome);
       else reply = command?.fastPath?.replyTo(outcome) ?? null;
     } catch (error) {
       reply = this.connection.failure(command, error);
     }
     if (reply !== undefined) return this.finish(reply);
-    assert(lone !== undefined, 'only a program is finished in steps');
+    assert(lone !== undefined, 'only a program is sent again');
     // The store may be in the middle of an operation.
     void Promise.resolve()
-      .then(() => finishInSteps(this.connection.client, lone))
+      .then(() => finishRefused(this.connection.client, lone, outcome))
       .catch((error: unknown) => this.connection.failure(command, error))
       .then((whole) => this.finish(whole));
   }

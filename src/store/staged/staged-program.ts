@@ -6,14 +6,20 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
-import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { type PendingBytes, pendingLists, writeRawPaced } from '../../base/paced-bytes.js';
 
 export const STAGED_SIGN = 132;
 
-export function* asStagedProgram(keys: readonly Uint8Array[], program: Uint8Array): Paced<Uint8Array> {
-  const writer = new ByteWriter().uint8(STAGED_SIGN).varint(keys.length);
-  yield* forEachPaced(keys, (key) => writer.lengthAndBytes(key));
-  return writer.raw(program).written();
+/** Covers the sign, and the free space that a ByteWriter requires before a varint. */
+const SPARE_BYTES = 16;
+
+export function* asStagedProgram(keys: readonly Uint8Array[], program: Uint8Array | PendingBytes): Paced<Uint8Array> {
+  const declared = yield* pendingLists([keys]);
+  const writer = new ByteWriter(declared.length + program.length + SPARE_BYTES).uint8(STAGED_SIGN);
+  yield* declared.writeTo(writer);
+  yield* program instanceof Uint8Array ? writeRawPaced(writer, program) : program.writeTo(writer);
+  return writer.finishView();
 }
 
 /**

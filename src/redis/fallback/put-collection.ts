@@ -3,15 +3,16 @@
  * built under a temporary key in the same hash slot and then renamed. The temporary key has a short TTL, so that
  * nothing remains if this node dies. Until then it is visible to `SCAN`.
  */
-import { randomBytes } from 'node:crypto';
 import { DcacheError } from '../../base/errors.js';
-import { crc16, SLOT_COUNT, slotOf } from '../../cluster/slots.js';
 import type { Ask } from '../../service/ask.js';
-import { TEMPORARY_MARK, chunksOf } from '../../service/whole-collections.js';
+import { chunksOf } from '../../service/whole-collections.js';
 import type { Collection } from '../../store/collection.js';
 import type { Field } from '../../store/hashes/fields.js';
 import { ALWAYS, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
-import { executeAtomically } from '../exec/atomic-commands.js';
+import { keyBeside } from '../exec/temporary-key.js';
+import { routingKeys } from '../exec/unstorable-keys.js';
+import { encodeCommands } from '../scripts/program.js';
+import { askCommands } from './program-retries.js';
 
 export interface WholeCollection {
   readonly of: Collection;
@@ -58,7 +59,8 @@ export async function putCollection(
     if (source !== undefined) commands.push([Buffer.from('del'), source.key]);
     const watched = [seen, ...unchanged, ...(source === undefined ? [] : [source])];
     const keys = [key, ...watched.map((each) => each.key)];
-    const answer = await executeAtomically({ protocol: 2 }, ask, keys, { watched, commands, readsOnly: false });
+    const program = encodeCommands({ watched, commands, protocol: 2 });
+    const { replies: answer } = await askCommands(ask, routingKeys(keys), { program, readsOnly: false });
     if (Array.isArray(answer)) return (await transact(ask, key, [], []))?.version;
     if (answer !== 'changed')
       throw new DcacheError(
@@ -107,35 +109,4 @@ async function transact(
   return last?.type === 'inspect'
     ? { key, version: last.version, expiresAtMs: last.expiresAtMs, fieldCount: last.fieldCount ?? 0 }
     : undefined;
-}
-
-/**
- * Returns a temporary key. It has `key` as its prefix, so it is in the same database and the same user may write it.
- * Its last bytes are chosen to put it in the same hash slot.
- */
-export function keyBeside(key: Uint8Array, label = ''): Buffer {
-  const slot = slotOf(key);
-  // A checksum goes on as if the bytes that follow had it added, and stood alone.
-  const pair = (pairsBySlot ??= findPairs())[slot] ?? 0;
-  for (;;) {
-    const unique = label + randomBytes(8).toString('hex').slice(label.length);
-    const other = Buffer.concat([key, Buffer.from(`${TEMPORARY_MARK}${unique}..`)]);
-    const end = other.length - 2;
-    other.writeUInt16BE(pair ^ crc16(other, 0, end), end);
-    // Unless a brace has come of it.
-    if (slotOf(other) === slot) return other;
-  }
-}
-
-/** For each hash slot, two bytes that belong to it. */
-let pairsBySlot: Uint16Array | undefined;
-
-function findPairs(): Uint16Array {
-  const pairs = new Uint16Array(SLOT_COUNT);
-  const bytes = Buffer.alloc(2);
-  for (let pair = 0; pair <= 0xffff; pair++) {
-    bytes.writeUInt16BE(pair);
-    pairs[crc16(bytes) % SLOT_COUNT] = pair;
-  }
-  return pairs;
 }

@@ -4,7 +4,7 @@ import { LargeMap } from '../../base/large-map.js';
 import type { Ask } from '../../service/ask.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import type { SeenKey } from '../../store/requests.js';
-import { forEachKey } from './multi-key.js';
+import { forEachKey } from '../exec/multi-key.js';
 
 /** Stands for the version of a key that changed between two reads. No key has it. */
 const INCONSISTENT = -1;

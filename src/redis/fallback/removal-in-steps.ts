@@ -8,11 +8,11 @@ import { databaseOf } from '../../store/databases.js';
 import { arg, type Command, type CommandGroup, type CommandRow, toCommand } from '../exec/command.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { Pace } from '../exec/pacing.js';
-import { askWithRetries } from '../exec/program-retries.js';
 import type { Reply } from '../resp/replies.js';
 import { encodeProgram } from '../scripts/program.js';
 import { messagesIn } from '../scripts/published.js';
 import type { RedisClient } from '../server/redis-client.js';
+import { askWithRetries } from './program-retries.js';
 
 /** The number of elements per step. Each may be on a page of its own. */
 export const A_STEP = 250;

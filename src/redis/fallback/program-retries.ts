@@ -6,21 +6,27 @@
  */
 import type { RpcServer } from '../../actors/rpc-server.js';
 import { assert } from '../../base/assert.js';
-import { bytesEqual } from '../../base/bytes.js';
+import { bytesEqual, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Ask, KvAnswer } from '../../service/ask.js';
+import type { Ask } from '../../service/ask.js';
 import { atomicLimit } from '../../store/atomic-limit.js';
 import { requestBytes } from '../../store/request-sizes.js';
-import type { KeyRequest, Script } from '../../store/requests.js';
-import { asLongProgram, isLongScript, type ScriptedTransaction } from '../../store/scripts.js';
+import type { Script } from '../../store/requests.js';
+import { asLongProgram, isLongScript } from '../../store/scripts.js';
+import { askProgram, isStoreFull, isTooLarge, requestFor } from '../exec/program-request.js';
+import { NoMemoryToStage } from '../exec/staged-request.js';
 import {
+  type CommandReplies,
+  decodeReplies,
   isTooMuch,
   largestDeliveryIn,
   longestArgumentIn,
   NEEDS_SLICING,
   withDeliveryLimit,
 } from '../scripts/program.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { countFallback } from './count-fallback.js';
 
 const FIRST_DELIVERY_LIMIT = 16_384;
 const SHRINK_FACTOR = 4;
@@ -39,32 +45,17 @@ export function possibleRetries(service: RpcServer): Retries {
   return { maySlice: service.features.timeSlicing, mayLimit: service.features.deliveryLimits };
 }
 
+interface Attempt {
+  readonly isSliced: boolean;
+  readonly limit: number;
+  /** The outcome of the previous attempt. */
+  readonly refusal?: Uint8Array | DcacheError;
+}
+
 export interface ProgramResult {
   readonly encodedReply: Uint8Array;
   /** The delivery limit that cut a command short, or Infinity if none did. */
   readonly limit: number;
-}
-
-/**
- * Runs a program once, and returns its encoded result.
- * @param ask Bypasses the connection's ordering, which the caller has already passed.
- */
-export async function askProgram(ask: Ask, keys: readonly Uint8Array[], script: Script): Promise<Uint8Array> {
-  return encodedReplyIn(await ask(requestFor(keys, script)));
-}
-
-const ANY_TYPE = { type: 'any' } as const;
-
-export function requestFor(keys: readonly Uint8Array[], script: Script): ScriptedTransaction {
-  const key = keys[0];
-  assert(key !== undefined, 'a program goes where its keys are');
-  const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: ANY_TYPE }));
-  return { type: 'transaction', key, unchanged: [], requests, script };
-}
-
-export function encodedReplyIn(answer: KvAnswer): Uint8Array {
-  if (answer.type === 'transaction' && answer.encodedReply !== undefined) return answer.encodedReply;
-  throw new DcacheError('INTERNAL', 'the reply to a script has no result');
 }
 
 /**
@@ -76,14 +67,14 @@ export async function askWithRetries(
   keys: readonly Uint8Array[],
   { program, readsOnly }: Script,
   { maySlice, mayLimit }: Retries,
+  first: Attempt = { isSliced: false, limit: Infinity },
 ): Promise<ProgramResult> {
   if (carriesLargeElement(keys, { program, readsOnly }))
     return {
       encodedReply: await askProgram(ask, keys, { program: asLongProgram(program), readsOnly }),
       limit: Infinity,
     };
-  let [isSliced, limit] = [false, Infinity];
-  let refusal: Uint8Array | DcacheError | undefined;
+  let { isSliced, limit, refusal } = first;
   while (limit >= 1) {
     const limited = limit === Infinity ? program : withDeliveryLimit(program, limit);
     const outcome = await tryProgram(ask, keys, { program: isSliced ? asLongProgram(limited) : limited, readsOnly });
@@ -133,4 +124,50 @@ async function tryProgram(ask: Ask, keys: readonly Uint8Array[], script: Script)
     if (error instanceof DcacheError && (error.code === 'VALUE_TOO_LARGE' || error.code === 'STORE_FULL')) return error;
     throw error;
   }
+}
+
+/** Works like `askWithRetries` for a list of commands, and decodes its result. */
+export async function askCommands(
+  ask: Ask,
+  keys: readonly Uint8Array[],
+  script: Script,
+  retries: Retries = NO_RETRIES,
+): Promise<{ readonly replies: CommandReplies; readonly limit: number }> {
+  const most = LIMITS.maxTransactionRequests;
+  const named = keys.length <= most ? keys : [...new Map(keys.map((key) => [toLatin1(key), key])).values()];
+  if (named.length > most) return { replies: 'tooLarge', limit: Infinity };
+  try {
+    const { encodedReply, limit } = await askWithRetries(ask, named, script, retries);
+    return { replies: decodeReplies(encodedReply), limit };
+  } catch (error) {
+    // All that they write is together in one entry of a log.
+    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE')
+      return { replies: 'tooLarge', limit: Infinity };
+    throw error;
+  }
+}
+
+/**
+ * Retries a program that was refused for lack of memory. Time slicing needs no memory for staging, and a delivery limit
+ * lets a consumer free some. Throws `refusal` if neither helps.
+ */
+export async function retryAtFullStore(
+  client: RedisClient,
+  ask: Ask,
+  keys: readonly Uint8Array[],
+  script: Script,
+  retries: Retries,
+  refusal: DcacheError,
+): Promise<Uint8Array> {
+  const isSliced = refusal instanceof NoMemoryToStage;
+  const fitsRequest =
+    keys.length <= LIMITS.maxTransactionRequests && script.program.length <= LIMITS.maxTransactionBytes;
+  if (!fitsRequest || !(isSliced ? retries.maySlice : retries.mayLimit)) throw refusal;
+  const first = { isSliced, limit: isSliced ? Infinity : FIRST_DELIVERY_LIMIT, refusal };
+  const { encodedReply, limit } = await askWithRetries(ask, keys, script, retries, first).catch((error: unknown) => {
+    throw isTooLarge(error) || isStoreFull(error) ? refusal : error;
+  });
+  if (isTooMuch(encodedReply)) throw refusal;
+  if (limit !== Infinity) countFallback(client, 'elements');
+  return encodedReply;
 }

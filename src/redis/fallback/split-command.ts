@@ -7,9 +7,9 @@ import { toLatin1 } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { arg, type Command, CommandError, type RepeatedElements } from '../exec/command.js';
+import { Pace } from '../exec/pacing.js';
 import { isWritten, type Reply } from '../resp/replies.js';
-import { arg, type Command, CommandError, type RepeatedElements } from './command.js';
-import { Pace } from './pacing.js';
 
 /** The limits of a step, which amount to a few milliseconds of work. */
 const STEP_ELEMENTS = 1_000;
@@ -28,12 +28,6 @@ export type TryStep = (args: readonly Buffer[]) => Promise<Reply | undefined>;
  */
 export function isSplittable({ elements }: Command, args: readonly Buffer[]): boolean {
   return elements !== undefined && args.length > elements.start(args) + elements.width;
-}
-
-/** Returns whether the arguments have more than `maxBytes`, counting one byte for the length of each. */
-export function exceeds(args: readonly Buffer[], maxBytes: number): boolean {
-  let bytes = 0;
-  return args.some(({ length }) => (bytes += length + 1) > maxBytes);
 }
 
 /**

@@ -39,13 +39,13 @@ import {
   type SeenKey,
 } from '../../store/requests.js';
 import { MemoryFields } from '../../types/fields.js';
-import { putCollection } from '../collections/put-collection.js';
+import { CommandError } from '../exec/command.js';
+import { type Handler, isPaced, remoteContext } from '../exec/handler.js';
+import { forEachKey } from '../exec/multi-key.js';
+import { Pace } from '../exec/pacing.js';
 import { joined, writtenInPieces } from '../resp/large-replies.js';
 import type { Protocol, Reply } from '../resp/replies.js';
-import { CommandError } from './command.js';
-import { type Handler, isPaced, remoteContext } from './handler.js';
-import { forEachKey } from './multi-key.js';
-import { Pace } from './pacing.js';
+import { putCollection } from './put-collection.js';
 import { ReadVersions } from './read-versions.js';
 
 /** The number of random buckets fetched at first. It doubles whenever they run out. */

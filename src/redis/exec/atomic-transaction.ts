@@ -1,0 +1,197 @@
+/** Sends the commands of a transaction that use keys as one atomic unit, and runs the others after it. */
+import { DcacheError } from '../../base/errors.js';
+import { LargeMap } from '../../base/large-map.js';
+import { LIMITS } from '../../base/limits.js';
+import { filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
+import type { Ask } from '../../service/ask.js';
+import { type ListedCall, listedEval, listedKeyBuilder, publishAndReply } from '../commands/script-commands.js';
+import { type Retries, retriesFor } from '../fallback/index.js';
+import { failureReply } from '../resp/error-replies.js';
+import { isWritten, type Reply } from '../resp/replies.js';
+import { textOf, type WatchedKey } from '../scripts/program.js';
+import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
+import { executeAtomically } from './atomic-program.js';
+import { canBeAtomic } from './atomicity.js';
+import { CommandError } from './command.js';
+import { isOnFields } from './command-call.js';
+import { databaseBehind } from './database-number.js';
+import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
+import { keysAmong } from './key-arguments.js';
+import { Pace } from './pacing.js';
+import { isTooLarge } from './program-request.js';
+import { isEval, usesKeys, writes } from './queued-commands.js';
+import { NoMemoryToStage } from './staged-request.js';
+import { argumentBytes, elementsAmong, exceeds, needsStaging } from './unit-size.js';
+import { routingKeys } from './unstorable-keys.js';
+
+const loadsScript = ({ command, args }: QueuedCommand): boolean =>
+  command.name === 'script' && args[0]?.toString().toLowerCase() === 'load';
+
+/** One command of a transaction. Without `keys` it runs on this node, after the others. */
+interface Step {
+  readonly queued: QueuedCommand;
+  readonly keys?: readonly Uint8Array[];
+  /** Set for a command that runs as a script. */
+  readonly listed?: ListedCall;
+  /** Set if the reply is known in advance. */
+  readonly reply?: Reply;
+}
+
+/** The replies of the commands, or the reason why nothing was done. */
+type Outcome = readonly Reply[] | 'changed' | 'tooLarge' | { readonly refusal: Reply; readonly isForSize: boolean };
+
+interface Unit {
+  /** The steps that have keys. */
+  readonly sent: readonly Step[];
+  readonly watched: readonly WatchedKey[];
+  readonly keys: readonly Uint8Array[];
+  readonly bytes: number;
+  readonly readsOnly: boolean;
+  readonly isStaged: boolean;
+}
+
+/**
+ * Returns undefined, without any effect, if the commands have no keys, or if the port or the cluster version does not
+ * let them run atomically. Only a cluster without staged batches returns `tooLarge`.
+ */
+export async function tryAtomically(
+  client: RedisClient,
+  queued: readonly QueuedCommand[],
+  watched: readonly WatchedKey[],
+): Promise<Outcome | undefined> {
+  const { features } = client.node.service;
+  if (!features.transactions || !queued.some(usesKeys)) return undefined;
+  const steps = await stepsOf(client, queued);
+  if (steps === undefined) return undefined;
+  const unit = await new Pace().through(unitOf(client, steps, watched));
+  if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
+  let outcome: Outcome;
+  try {
+    outcome = await client.requests.alone((ask) => send(client, ask, unit));
+  } catch (error) {
+    if (!(error instanceof DcacheError)) throw error;
+    const isForSize = features.stagedBatches && (isTooLarge(error) || error instanceof NoMemoryToStage);
+    return { refusal: failureReply(error, !unit.readsOnly), isForSize };
+  }
+  return typeof outcome === 'string' || 'refusal' in outcome ? outcome : repliesOf(client, steps, outcome);
+}
+
+function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly WatchedKey[]): Paced<Unit> {
+  const sent: Step[] = [];
+  const keys = watched.map(({ key }) => key);
+  let [elements, bytes, readsOnly] = [0, 0, true];
+  yield* forEachPaced(steps, (step) => {
+    if (step.keys === undefined) return;
+    const { queued, listed } = step;
+    sent.push(step);
+    for (const key of step.keys) keys.push(key);
+    elements += elementsAmong(queued.command, queued.args);
+    bytes += argumentBytes(listed?.words ?? queued.args);
+    readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
+  });
+  const isStaged = needsStaging(client, { items: Math.max(keys.length, sent.length), elements, bytes });
+  return { sent, watched, keys: routingKeys(isStaged ? yield* distinctKeys(keys) : keys), bytes, readsOnly, isStaged };
+}
+
+function distinctKeys(keys: readonly Uint8Array[]): Paced<readonly Uint8Array[]> {
+  const seen = new LargeMap<true>();
+  return filterPaced(keys, (key) => {
+    const { size } = seen;
+    // One key above the limit suffices for the refusal.
+    if (size <= LIMITS.maxAtomicItems) seen.set(textOf(key), true);
+    return seen.size > size;
+  });
+}
+
+async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome> {
+  const { sent, watched, keys, readsOnly, isStaged } = unit;
+  const { service } = client.node;
+  const direct = isStaged ? undefined : await tryDirect(client, ask, unit);
+  if (direct !== undefined) return direct;
+  const pace = new Pace();
+  const commands = await pace.through(mapPaced(sent, wordsOf));
+  const mayRetry =
+    !isStaged ||
+    (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
+  const retries = (): Retries => retriesFor(client, sent, watched.length > 0, service.areTogether(keys));
+  const list = {
+    watched,
+    commands,
+    protocol: client.protocol,
+    readsOnly,
+    isStaged,
+    retries: mayRetry ? retries : undefined,
+  };
+  const replies = await executeAtomically(client, ask, keys, list);
+  if (typeof replies === 'string') return replies;
+  if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isForSize: true };
+  return pace.through(mapPaced(replies, (bytes): Reply => ({ type: 'written', bytes })));
+}
+
+const ENCODED_NAMES = new Map<string, readonly Uint8Array[]>();
+
+function wordsOf({ queued: { command, args }, listed }: Step): readonly Uint8Array[] {
+  if (listed !== undefined) return listed.words;
+  let name = ENCODED_NAMES.get(command.name);
+  if (name === undefined) ENCODED_NAMES.set(command.name, (name = [Buffer.alloc(command.name.length, command.name)]));
+  return name.concat(args);
+}
+
+/** Runs the unit as a transaction of the store. Returns undefined, without any effect, if it needs a program. */
+async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys }: Unit): Promise<Outcome | undefined> {
+  const { stagedBatches, largeElements } = node.service.features;
+  const calls = sent.map((step) => step.queued);
+  if (!calls.every(isDirectCall) || watched.some(({ stamp }) => stamp !== undefined) || !node.service.areTogether(keys))
+    return undefined;
+  // Only a program checks the size of a large element, and can return one.
+  const mayBeLarge = stagedBatches || (largeElements && calls.some(({ command }) => isOnFields(command)));
+  if (mayBeLarge && calls.some(({ args }) => exceeds(args, LIMITS.maxTransactionBytes))) return undefined;
+  const outcome = await runDirectTransaction(ask, calls, watched, mayBeLarge || watched.length === 0);
+  return outcome === 'tooLarge' && mayBeLarge ? undefined : outcome;
+}
+
+/** Returns undefined if the commands include a script that some node of the cluster cannot run within a transaction. */
+async function stepsOf(client: RedisClient, all: readonly QueuedCommand[]): Promise<readonly Step[] | undefined> {
+  const listsScripts = client.node.service.features.scriptsInTransactions;
+  const steps: Step[] = [];
+  const pace = new Pace();
+  let { database } = client;
+  for (const queued of all) {
+    const { command, args } = queued;
+    if (steps.length % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) await pace.pause();
+    if (command.name === 'select') database = databaseBehind(client.node, database, args);
+    if (isEval(queued) && !listsScripts) return undefined;
+    // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
+    if (loadsScript(queued)) await client.run(queued);
+    try {
+      let listed = listsScripts && command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
+      if (isEval(queued)) listed = await listedEval(client, queued, database);
+      if (listed !== undefined) steps.push({ queued, keys: listed.keys, listed });
+      else
+        steps.push(
+          usesKeys(queued) ? { queued, keys: command.keysOf?.(args) ?? keysAmong(command, args) } : { queued },
+        );
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      steps.push({ queued, reply: failureReply(error, false) });
+    }
+  }
+  return steps;
+}
+
+/** Merges the replies of the commands that were sent with those of the others, which run now. */
+async function repliesOf(
+  client: RedisClient,
+  steps: readonly Step[],
+  ofSent: readonly Reply[],
+): Promise<readonly Reply[]> {
+  const replies: Reply[] = [];
+  const pace = new Pace();
+  let next = 0;
+  for (const { queued, keys, listed, reply: known } of steps) {
+    if (replies.length % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) await pace.pause();
+    const reply = keys === undefined ? (known ?? (await client.run(queued))) : (ofSent[next++] ?? null);
+    replies.push(listed !== undefined && isWritten(reply) ? await publishAndReply(client, reply.bytes) : reply);
+  }
+  return replies;
+}

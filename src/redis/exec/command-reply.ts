@@ -1,0 +1,26 @@
+/** Extracts the reply from the result of a list that has one command. */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Reply } from '../resp/replies.js';
+import type { CommandReplies } from '../scripts/program.js';
+import { CommandError } from './command.js';
+
+export class TooLargeForOneStep extends CommandError {
+  constructor() {
+    const most = LIMITS.maxTransactionBytes;
+    super(`ERR the command would read or write more than ${most} bytes atomically; nothing was changed`);
+  }
+}
+
+/** The reply when nothing was popped because other clients have waited longer for the available elements. */
+export const YIELDED: Reply = { type: 'no-array' };
+
+/**
+ * Returns the reply of a single-command list that watches no keys.
+ * @throws CommandError if the command was too large.
+ */
+export function replyIn(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
+  if (replies === 'tooLarge') throw new TooLargeForOneStep();
+  if (replies === 'changed') throw new DcacheError('INTERNAL', 'nothing was watched, and something has changed');
+  return { type: 'written', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
+}

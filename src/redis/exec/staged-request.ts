@@ -1,0 +1,65 @@
+/**
+ * Sends a program as a staged batch (docs/internals/staged-batches.md). The request names only the first key, so the RPC
+ * server checks only that key and the user's role. This module checks the other keys.
+ */
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { forEachPaced, type Paced } from '../../base/paced.js';
+import type { Ask } from '../../service/ask.js';
+import { checkKey } from '../../store/request-checks.js';
+import { asStagedProgram } from '../../store/staged/staged-program.js';
+import { type CommandList, isTooMuch, pendingCommands } from '../scripts/program.js';
+import type { RedisClient } from '../server/redis-client.js';
+import { Pace } from './pacing.js';
+import { askProgram, isStoreFull } from './program-request.js';
+import { aboveLimit, argumentBytes, limitRefusal } from './unit-size.js';
+
+/** Distinguishes the refusal of a staged batch from that of one step, because smaller steps may still fit. */
+export class NoMemoryToStage extends DcacheError {
+  constructor(cause: DcacheError) {
+    super('STORE_FULL', cause.message, { cause });
+  }
+}
+
+/**
+ * Returns the program's encoded result.
+ * @param keys All declared and watched keys: at least one.
+ * @throws NoMemoryToStage, or DcacheError VALUE_TOO_LARGE above the limits.
+ */
+export async function askStaged(
+  client: RedisClient,
+  ask: Ask,
+  keys: readonly Uint8Array[],
+  program: Uint8Array | CommandList,
+  readsOnly: boolean,
+): Promise<Uint8Array> {
+  if (client.authContext.mustWait) await client.node.service.access.untilKnown();
+  const staged = await new Pace().through(checkAndEncode(client, keys, program));
+  const encodedReply = await askProgram(ask, keys.slice(0, 1), { program: staged, readsOnly }).catch(
+    (error: unknown) => {
+      throw isStoreFull(error) ? new NoMemoryToStage(error) : error;
+    },
+  );
+  if (isTooMuch(encodedReply)) throw aboveLimit(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
+  return encodedReply;
+}
+
+function* checkAndEncode(
+  { authContext }: RedisClient,
+  keys: readonly Uint8Array[],
+  program: Uint8Array | CommandList,
+): Paced<Uint8Array> {
+  const isEncoded = program instanceof Uint8Array;
+  let bytes = isEncoded ? program.length : 0;
+  if (!isEncoded)
+    yield* forEachPaced(program.commands, (words) => (bytes += argumentBytes(words) - (words[0]?.length ?? 0)));
+  const refusal = limitRefusal(keys.length, Math.max(bytes, argumentBytes(keys)));
+  if (refusal !== undefined) throw refusal;
+  yield* forEachPaced(keys, (key) => {
+    checkKey(key);
+    authContext.check({ type: 'inspect', key });
+  });
+  const staged = yield* asStagedProgram(keys, isEncoded ? program : yield* pendingCommands(program));
+  if (staged.length > LIMITS.maxStagedMessageBytes) throw aboveLimit(`has more than ${LIMITS.maxAtomicBytes} bytes`);
+  return staged;
+}

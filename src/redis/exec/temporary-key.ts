@@ -1,0 +1,35 @@
+/** Names temporary keys in the hash slot of another key. */
+import { randomBytes } from 'node:crypto';
+import { crc16, SLOT_COUNT, slotOf } from '../../cluster/slots.js';
+import { TEMPORARY_MARK } from '../../service/whole-collections.js';
+
+/**
+ * Returns a temporary key. It has `key` as its prefix, so it is in the same database and the same user may write it.
+ * Its last bytes are chosen to put it in the same hash slot.
+ */
+export function keyBeside(key: Uint8Array, label = ''): Buffer {
+  const slot = slotOf(key);
+  // A checksum goes on as if the bytes that follow had it added, and stood alone.
+  const pair = (pairsBySlot ??= findPairs())[slot] ?? 0;
+  for (;;) {
+    const unique = label + randomBytes(8).toString('hex').slice(label.length);
+    const other = Buffer.concat([key, Buffer.from(`${TEMPORARY_MARK}${unique}..`)]);
+    const end = other.length - 2;
+    other.writeUInt16BE(pair ^ crc16(other, 0, end), end);
+    // Unless a brace has come of it.
+    if (slotOf(other) === slot) return other;
+  }
+}
+
+/** For each hash slot, two bytes that belong to it. */
+let pairsBySlot: Uint16Array | undefined;
+
+function findPairs(): Uint16Array {
+  const pairs = new Uint16Array(SLOT_COUNT);
+  const bytes = Buffer.alloc(2);
+  for (let pair = 0; pair <= 0xffff; pair++) {
+    bytes.writeUInt16BE(pair);
+    pairs[crc16(bytes) % SLOT_COUNT] = pair;
+  }
+  return pairs;
+}

@@ -1,0 +1,9 @@
+/** Counts the commands and transactions that run in steps. */
+import type { RedisClient } from '../server/redis-client.js';
+
+export function countFallback(
+  { node }: RedisClient,
+  kind: 'transaction' | 'keys' | 'gather' | 'elements' | 'rename',
+): void {
+  node.service.metrics.counter('nonAtomicFallbacks', { kind }).add();
+}

@@ -1,0 +1,17 @@
+/**
+ * The only entry point to the routes that give up atomicity or predate staged batches. They serve four cases:
+ *
+ * - a cluster below version 10, for any request that is too large for one step;
+ * - keys of several hash slots at the Redis Cluster port;
+ * - pops, trims and deletions that a full store has refused;
+ * - a bulk load in MULTI, or a SWAPDB, beyond the limits of a staged batch.
+ */
+export { mayFreeMemory, runInSteps } from './command-in-steps.js';
+export { countFallback } from './count-fallback.js';
+export { isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from './pipeline.js';
+export { askCommands, askWithRetries, possibleRetries, type Retries, retryAtFullStore } from './program-retries.js';
+export { putCollection } from './put-collection.js';
+export { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
+export { scatterGather } from './scatter-gather.js';
+export { retriesFor } from './transaction-retries.js';
+export { type KeyTransfer, swapInSteps, transferInSteps, type TransferOutcome } from './transfer-in-steps.js';

@@ -1,0 +1,150 @@
+/**
+ * Copies or moves a key without a transaction. The value is copied first, and the source is then deleted if it has not
+ * changed since. A crash in between leaves both keys, never neither.
+ */
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Ask, KvAnswer } from '../../service/ask.js';
+import { readInPages, TEMPORARY_MARK } from '../../service/whole-collections.js';
+import type { Collection } from '../../store/collection.js';
+import { eachFieldIn, type Field } from '../../store/hashes/fields.js';
+import { ALWAYS, type Condition, type SeenKey } from '../../store/requests.js';
+import { CommandError, lifetimeUntil } from '../exec/command.js';
+import { Pace } from '../exec/pacing.js';
+import { joined } from '../resp/large-replies.js';
+import { putCollection } from './put-collection.js';
+
+export interface KeyTransfer {
+  /** The source and target keys, in the form that the store uses. */
+  readonly from: Buffer;
+  readonly to: Buffer;
+  /** Whether the source is deleted. */
+  readonly moves: boolean;
+  /** Whether an existing target is overwritten. */
+  readonly replaces: boolean;
+}
+
+export type TransferOutcome = 'done' | 'occupied' | 'missing';
+
+/** The maximum number of attempts for a value that other clients keep changing. */
+const MAX_TRIES = 1_000;
+const BYTES_A_TRY = 16 * 1024;
+
+/**
+ * Copies the value, and then deletes the source.
+ * @param swapsAtomically Whether a collection may appear under its new name in the transaction that deletes the source.
+ */
+export async function transferInSteps(
+  ask: Ask,
+  { from, to, moves, replaces }: KeyTransfer,
+  swapsAtomically = false,
+): Promise<TransferOutcome> {
+  /** The copy, if the source has changed since it was made. */
+  let outdated: SeenKey | undefined;
+  for (let tries = 0; tries < MAX_TRIES; tries++) {
+    const source = await ask({ type: 'inspect', key: from });
+    // Somebody else has deleted it since it was copied: that came after.
+    if (source.type !== 'inspect' || !source.found) return outdated === undefined ? 'missing' : 'done';
+    if (from.equals(to)) return replaces ? 'done' : 'occupied';
+    const { version, expiresAtMs, valueBytes, fieldCount } = source;
+    const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
+    // Each try of a large one takes long.
+    if (of !== undefined) tries += Math.floor(valueBytes / BYTES_A_TRY);
+    const found =
+      of !== undefined && valueBytes > LIMITS.maxValueBytes
+        ? await readInPages(ask, from, of)
+        : await valueOf(ask, from, of);
+    if (found?.version !== version) continue;
+    if (swapsAtomically && moves && of !== undefined && outdated === undefined) {
+      const fields = 'value' in found ? eachFieldIn(found.value) : found.fields;
+      const copied = { of, fields, lifetime: lifetimeUntil(expiresAtMs) };
+      const seen = { key: from, version, expiresAtMs };
+      if ((await putCollection(ask, to, copied, replaces ? [] : [missing(to)], seen)) !== undefined) return 'done';
+      const target = await ask({ type: 'inspect', key: to });
+      if (!replaces && target.type === 'inspect' && target.found) return 'occupied';
+      continue;
+    }
+    const condition: Condition = replaces
+      ? ALWAYS
+      : outdated === undefined
+        ? { type: 'absent' }
+        : { type: 'version', version: outdated.version };
+    const written = await write(ask, to, of, found, expiresAtMs, condition);
+    if (written === undefined) return 'occupied';
+    if (!moves) return 'done';
+    const unchanged = [{ key: from, version, expiresAtMs }];
+    const requests = [{ type: 'delete', key: from, condition: ALWAYS } as const];
+    const deleted = await ask({ type: 'transaction', key: from, unchanged, requests });
+    if (deleted.type === 'transaction' && deleted.replies !== null) return 'done';
+    outdated = { key: to, version: written, expiresAtMs };
+  }
+  throw new CommandError('ERR the key changes faster than it can be copied; it still exists, and a copy may exist too');
+}
+
+/** Reads a value and its version. Returns undefined if the key is gone or has another type by now. */
+async function valueOf(
+  ask: Ask,
+  key: Uint8Array,
+  of: Collection | undefined,
+): Promise<{ readonly value: Uint8Array; readonly version: number } | undefined> {
+  let answer: KvAnswer;
+  try {
+    answer = await ask({ type: 'get', key, pin: true, ...(of && { hash: { type: 'all', of } }) });
+  } catch (error) {
+    if (asDcacheError(error).code === 'WRONG_TYPE') return undefined;
+    throw error;
+  }
+  if (answer.type === 'get')
+    return answer.value === null ? undefined : { value: answer.value, version: answer.version };
+  if (answer.type !== 'pinned') return undefined;
+  return { value: await new Pace().through(joined(answer.value)), version: answer.version };
+}
+
+/** Writes the copy and returns the key's new version, or undefined if the condition does not hold. */
+async function write(
+  ask: Ask,
+  key: Uint8Array,
+  of: Collection | undefined,
+  copied: { readonly value: Uint8Array } | { readonly fields: readonly Field[] },
+  expiresAtMs: number | null,
+  condition: Condition,
+): Promise<number | undefined> {
+  const lifetime = lifetimeUntil(expiresAtMs);
+  if (of === undefined && 'value' in copied) {
+    const set = await ask({ type: 'set', key, value: copied.value, lifetime, condition, returnOld: false });
+    return set.type === 'set' && set.applied ? set.version : undefined;
+  }
+  const unchanged =
+    condition.type === 'always'
+      ? []
+      : [condition.type === 'version' ? { key, version: condition.version, expiresAtMs } : missing(key)];
+  const fields = 'value' in copied ? eachFieldIn(copied.value) : copied.fields;
+  return putCollection(ask, key, { of: of ?? 'hash', fields, lifetime }, unchanged);
+}
+
+function missing(key: Uint8Array): SeenKey {
+  return { key, version: 0, expiresAtMs: null };
+}
+
+/** Swaps values that are too large for a transaction. After a failure, the first value is moved back if its key is free. */
+export async function swapInSteps(ask: Ask, first: Buffer, second: Buffer, spare: Buffer): Promise<void> {
+  const move = (from: Buffer, to: Buffer, replaces = true): Promise<unknown> =>
+    transferInSteps(ask, { from, to, moves: true, replaces }, true);
+  try {
+    await move(first, spare);
+    await move(second, first);
+    await move(spare, second);
+  } catch (error) {
+    if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
+    const isUndone = await move(spare, first, false)
+      .then(() => ask({ type: 'inspect', key: spare }))
+      .then(
+        (left) => left.type === 'inspect' && !left.found,
+        () => false,
+      );
+    if (isUndone) throw error;
+    throw new CommandError(
+      `ERR a value of the first database may remain under its name followed by '${TEMPORARY_MARK}'. The cause: ${error.message}`,
+    );
+  }
+}
