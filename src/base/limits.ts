@@ -259,6 +259,8 @@ export const LIMITS = {
    * The maximum total size of the arguments of a Redis request. A larger request is read to its end and refused.
    */
   maxRedisRequestBytes: 257 * MIB,
+  /** Limits a published message with its channel, which travels between nodes in one frame. */
+  maxPublishedBytes: 65 * MIB,
   /** Limits the memory of the commands that MULTI queues, like Redis's `client-query-buffer-limit`. */
   maxRedisQueuedBytes: 1024 * MIB,
   /** Limits an encoded staged program, which repeats its keys, and its encoded result. */

@@ -2,16 +2,20 @@
  * Tests large values on a session between the real client and the real server. They travel in pieces in both
  * directions, interleaved with small requests.
  */
-import { openCursor } from '../../src/service/sealed-cursor.js';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { ByteBudget } from '../../src/net/byte-budget.js';
-import { SessionClient } from '../../src/grpc/session/session-client.js';
-import { SessionUploads, LargeValueBudgets, type WholeUpload } from '../../src/grpc/session/session-uploads.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { SessionClient } from '../../src/grpc/session/session-client.js';
+import { LargeValueBudgets, SessionUploads, type WholeUpload } from '../../src/grpc/session/session-uploads.js';
+import { ByteBudget } from '../../src/net/byte-budget.js';
+import { encodedReplyIn, requestFor } from '../../src/redis/exec/program-request.js';
+import { openCursor } from '../../src/service/sealed-cursor.js';
+import { requestBytes } from '../../src/store/request-sizes.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/requests.js';
+import { isScripted, type ScriptedTransaction } from '../../src/store/scripts.js';
+import { STAGED_SIGN } from '../../src/store/staged/staged-program.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
 import { waitFor } from '../support/wait-for.js';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 
 const MIB = 1024 * 1024;
 const TIMEOUT_MS = 20_000;
@@ -93,6 +97,36 @@ test('a small request is answered while a large value is on its way, in either d
   await ask({ type: 'count' }).then(() => order.push('count'));
   await down;
   expect(order).toEqual(['count', 'up', 'count', 'down']);
+});
+
+test('an overwrite carries a large value', async () => {
+  node.answer = (request) => ({ type: 'overwrite', valueBytes: requestBytes(request), version: 1 });
+  const reply = await ask({ type: 'overwrite', key: key('k'), offset: 0, value: new Uint8Array(2 * MIB) });
+  expect(reply).toMatchObject({ valueBytes: 2 * MIB + 1 });
+});
+
+describe('a staged batch', () => {
+  function staged(bytes: number): ScriptedTransaction {
+    const program = Buffer.alloc(bytes, 'pattern').fill(STAGED_SIGN, 0, 1);
+    return requestFor([key('k')], { program, readsOnly: false });
+  }
+
+  test('exceeds the size of a message in both directions, and lets large values pass while it runs', async () => {
+    const request = staged(LIMITS.maxClientMessageBytes + 1);
+    const others = mapAnswers();
+    node.answer = async (received) => {
+      if (!isScripted(received)) return others(received);
+      await client.execute(set('other', new Uint8Array(2 * MIB)), TIMEOUT_MS, true);
+      return { type: 'transaction', replies: [], encodedReply: received.script.program };
+    };
+    const reply = await client.execute(request, LIMITS.stagedTimeoutMs, true);
+    expect(Buffer.compare(encodedReplyIn(reply), request.script.program)).toBe(0);
+  });
+
+  test('is refused unless a node forwards it', async () => {
+    await expect(ask(staged(2 * MIB))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect(node.received).toEqual([]);
+  });
 });
 
 describe('a request that is given up half-way', () => {

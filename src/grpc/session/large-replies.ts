@@ -33,6 +33,10 @@ export function cutReply(reply: KvReply): CutReply {
       // A page with a large value has no other entry (LIMITS).
       return { reply: { ...reply, entries: [{ ...only, value: EMPTY_BYTES }] }, value: held(only.value) };
     }
+    case 'transaction':
+      return isLarge(reply.encodedReply)
+        ? { reply: { ...reply, encodedReply: EMPTY_BYTES }, value: held(reply.encodedReply) }
+        : whole(reply);
     default:
       return whole(reply);
   }
@@ -52,6 +56,8 @@ export function joinReply(reply: WholeReply, value: Uint8Array): WholeReply | un
       const [only] = reply.entries;
       return only === undefined ? undefined : { ...reply, entries: [{ ...only, value }] };
     }
+    case 'transaction':
+      return { ...reply, encodedReply: value };
     default:
       return undefined;
   }

@@ -19,19 +19,20 @@ import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
 import { isNodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
-import { deferredFlush } from '../../net/deferred-flush.js';
-import { RpcChannel, type RpcCall, GRACE_MS } from '../../net/rpc-channel.js';
-import { largeValueOf, requestBytes } from '../../store/request-sizes.js';
-import type { KvReply, KvRequest } from '../../store/requests.js';
-import type { Topology } from '../../service/topology.js';
-import { FirstCluster, type ClusterBond } from '../cluster-bond.js';
-import { BatchPacer } from './batch-pacer.js';
-import type { ByteBudget } from '../../net/byte-budget.js';
-import { onAbort } from '../../system/abort-listeners.js';
 import { CLIENT_LINK_VERSION } from '../../links/forwarding/kv-frames.js';
-import { nowMs, setImmediate, realScheduler } from '../../system/real-timers.js';
-import { PLAIN, type Dialer } from '../../security/dialer.js';
+import type { ByteBudget } from '../../net/byte-budget.js';
+import { deferredFlush } from '../../net/deferred-flush.js';
+import { abortError, brokenError, timeoutError } from '../../net/request-outcomes.js';
+import { GRACE_MS, type RpcCall, RpcChannel } from '../../net/rpc-channel.js';
+import { type Dialer, PLAIN } from '../../security/dialer.js';
+import type { Topology } from '../../service/topology.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { KvReply, KvRequest } from '../../store/requests.js';
+import { isStaged } from '../../store/scripts.js';
+import { onAbort } from '../../system/abort-listeners.js';
+import { nowMs, realScheduler, setImmediate } from '../../system/real-timers.js';
 import { openChannel, waitUntilReady } from '../channel.js';
+import { type ClusterBond, FirstCluster } from '../cluster-bond.js';
 import {
   KvDefinition,
   type KvReply as WireKvReply,
@@ -39,13 +40,14 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../generated/dcache/v1/kv.js';
+import { serviceDefinition } from '../service-definition.js';
+import { fromGrpcError, wasStreamRefused } from '../status.js';
+import { BatchPacer } from './batch-pacer.js';
 import { readReply } from './kv-replies.js';
 import { writeRequest } from './kv-requests.js';
+import { cutRequest, streamedValueOf } from './large-requests.js';
 import { QuietConnection } from './quiet-connection.js';
-import { serviceDefinition } from '../service-definition.js';
 import { SessionDownloads } from './session-downloads.js';
-import { abortError, brokenError, timeoutError } from '../../net/request-outcomes.js';
-import { fromGrpcError, wasStreamRefused } from '../status.js';
 import { OutgoingValues } from './value-pieces.js';
 
 const METHODS = serviceDefinition(KvDefinition);
@@ -68,7 +70,7 @@ interface Open extends RpcCall {
   batch: number;
   /** Whether the request has been announced on the stream and its large value is still to be sent. */
   announced: boolean;
-  /** The size of the request's large value, counted from when it leaves `largeQueue` until it is settled. */
+  /** The size of the request's large value, counted from when it leaves `largeQueue` until `releaseLarge`. */
   largeBytes: number;
   readonly resolve: (reply: KvReply) => void;
   readonly reject: (error: DcacheError) => void;
@@ -191,7 +193,7 @@ export class SessionClient {
       forgetSignal: signal && onAbort(signal, () => this.fail(open, abortError(open))),
     };
     this.calls.add(open);
-    if (largeValueOf(request) === undefined) this.queue.push(open);
+    if (streamedValueOf(request) === undefined) this.queue.push(open);
     else this.largeQueue.push(open);
     this.flushLater();
   }
@@ -251,7 +253,7 @@ export class SessionClient {
   private admitLarge(): void {
     let taken = 0;
     for (const next of this.largeQueue) {
-      const bytes = largeValueOf(next.request)?.length ?? 0;
+      const bytes = streamedValueOf(next.request)?.length ?? 0;
       if (this.largeBytes > 0 && this.largeBytes + bytes > LIMITS.maxAnnouncedBytes) break;
       taken++;
       if (!this.calls.isPending(next)) continue;
@@ -276,7 +278,7 @@ export class SessionClient {
       if (this.room === 0 || (batch.length > 0 && bytes + size > LIMITS.maxSessionBatchBytes)) break;
       taken++;
       if (!this.calls.isPending(next)) continue;
-      const value = this.pieceBytes === 0 ? undefined : largeValueOf(next.request);
+      const value = this.pieceBytes === 0 ? undefined : streamedValueOf(next.request);
       bytes += size - (value?.length ?? 0);
       this.sentRequests++;
       batch.push(value === undefined ? this.expose(next) : this.announce(next, value));
@@ -302,8 +304,7 @@ export class SessionClient {
     open.announced = true;
     const { id, timeoutMs, forwarded, request } = open;
     this.outgoing.announce(id, { parts: [value], bytes: value.length, release: () => undefined });
-    const bare = { ...request, value: EMPTY_BYTES };
-    return { id, timeoutMs, forwarded, request: writeRequest(bare), valueBytes: value.length };
+    return { id, timeoutMs, forwarded, request: writeRequest(cutRequest(request)), valueBytes: value.length };
   }
 
   /** Writes the requests together with pending grants and cancellations. Returns false on backpressure. */
@@ -323,7 +324,11 @@ export class SessionClient {
     const piece = this.outgoing.next();
     if (piece === undefined) return;
     const open = this.calls.get(piece.id);
-    if (piece.isLast && open !== undefined) open.mayHaveApplied = true;
+    if (piece.isLast && open !== undefined) {
+      open.mayHaveApplied = true;
+      // A staged batch may run for minutes, and other large values must pass meanwhile.
+      if (isStaged(open.request)) this.releaseLarge(open);
+    }
     const { id, data } = piece;
     this.sendingPiece = true;
     const pieces = [{ id, data, givenUp: false }];
@@ -494,9 +499,14 @@ export class SessionClient {
     if (!this.calls.finish(open)) return false;
     this.pacer.onSettled(open.batch);
     if (open.mayHaveApplied || open.announced) this.sentRequests--;
+    this.releaseLarge(open);
+    return true;
+  }
+
+  private releaseLarge(open: Open): void {
     this.largeBytes -= open.largeBytes;
     if (this.largeQueue.length > 0 && open.largeBytes > 0) this.flushLater();
-    return true;
+    open.largeBytes = 0;
   }
 
   /** Tells the node to discard a request that no caller waits for any more. */

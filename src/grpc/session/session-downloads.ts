@@ -5,8 +5,9 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { KvReply, KvRequest } from '../../store/requests.js';
 import type { ByteBudget } from '../../net/byte-budget.js';
+import type { KvReply, KvRequest } from '../../store/requests.js';
+import { isStaged } from '../../store/scripts.js';
 import type { WholeReply } from './kv-replies.js';
 import { joinReply } from './large-replies.js';
 import { IncomingValues } from './value-pieces.js';
@@ -38,7 +39,7 @@ export class SessionDownloads {
    * limit.
    */
   announce(id: number, reply: WholeReply, valueBytes: number, request: KvRequest): void {
-    if (valueBytes > LIMITS.maxValueBytes) {
+    if (valueBytes > (isStaged(request) ? LIMITS.maxStagedMessageBytes : LIMITS.maxValueBytes)) {
       throw new DcacheError(
         'OUTCOME_UNKNOWN',
         `the node replied with a value of ${valueBytes} bytes, which exceeds the limit`,

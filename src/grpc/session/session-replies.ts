@@ -210,6 +210,8 @@ function payloadBytes(reply: WireReply): number {
       return reply.value.oldValue.length;
     case 'scan':
       return reply.value.entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+    case 'transaction':
+      return reply.value.told?.length ?? 0;
     default:
       return 0;
   }

@@ -15,16 +15,17 @@ import { requestTimeout, type RpcServer } from '../../actors/rpc-server.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
-import { NODE_AUTH_CONTEXT, type AuthContext } from '../../service/access.js';
+import { type AuthContext, NODE_AUTH_CONTEXT } from '../../service/access.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { type KvRequest, pinning, releaseReply } from '../../store/requests.js';
-import { SessionRequest, type SessionResponse, type KvRequest as WireKvRequest } from '../generated/dcache/v1/kv.js';
+import { isStaged } from '../../store/scripts.js';
+import { type KvRequest as WireKvRequest, SessionRequest, type SessionResponse } from '../generated/dcache/v1/kv.js';
+import { decodeRequest } from '../service-definition.js';
+import { toGrpcStatus } from '../status.js';
 import { writeError } from './kv-replies.js';
 import { readRequest } from './kv-requests.js';
-import { decodeRequest } from '../service-definition.js';
 import { EMPTY_RESPONSE, SessionReplies } from './session-replies.js';
 import { hasCountedValue, type LargeValueBudgets, SessionUploads } from './session-uploads.js';
-import { toGrpcStatus } from '../status.js';
 
 type Call = ServerDuplexStream<Buffer, SessionResponse>;
 
@@ -205,9 +206,11 @@ export class SessionServer {
       );
   }
 
-  private answer({ id, startedAtMs, timeoutMs }: Work, reply: KvAnswer): void {
+  private answer({ id, request, startedAtMs, timeoutMs }: Work, reply: KvAnswer): void {
+    // An older node cannot receive the result of a program in pieces, and sends no staged batch.
+    const inPieces = this.takesPieces && (reply.type !== 'transaction' || isStaged(request));
     if (this.closed) releaseReply(reply);
-    else this.replies.add(id, reply, this.takesPieces, Math.max(0, startedAtMs + timeoutMs - performance.now()));
+    else this.replies.add(id, reply, inPieces, Math.max(0, startedAtMs + timeoutMs - performance.now()));
   }
 
   /** Counts and rejects a request that never reached the service. */

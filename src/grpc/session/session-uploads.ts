@@ -6,8 +6,9 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { KvRequest } from '../../store/requests.js';
 import { ByteBudget } from '../../net/byte-budget.js';
+import type { KvRequest } from '../../store/requests.js';
+import { isCut, isStreamable, joinRequest, type StreamedRequest, type ValueRequest } from './large-requests.js';
 import { IncomingValues } from './value-pieces.js';
 
 /** The node's memory budgets for incoming values (LIMITS.maxLargeBytesInFlight), shared by all its sessions. */
@@ -43,8 +44,6 @@ export interface SessionUploadsDeps {
   onRefused(id: number, error: DcacheError): void;
 }
 
-type ValueRequest = Extract<KvRequest, { type: 'set' | 'append' }>;
-
 /**
  * The size above which a value counts against the budgets. While a value is processed it exists in several copies: in
  * the log, and on its way to other nodes and to disk.
@@ -56,8 +55,17 @@ export function hasCountedValue(request: KvRequest): request is ValueRequest {
   return (request.type === 'set' || request.type === 'append') && request.value.length > COUNTED_BYTES;
 }
 
+function checkProgram(bytes: number, forwarded: boolean): void {
+  if (!forwarded) throw new DcacheError('INVALID_ARGUMENT', 'scripts are accepted only on the Redis port');
+  if (bytes > LIMITS.maxStagedMessageBytes)
+    throw new DcacheError(
+      'VALUE_TOO_LARGE',
+      `the program has ${bytes} bytes, at most ${LIMITS.maxStagedMessageBytes} are allowed`,
+    );
+}
+
 interface Upload {
-  readonly request: ValueRequest;
+  readonly request: StreamedRequest;
   readonly forwarded: boolean;
   readonly deadlineMs: number;
   readonly timer: NodeJS.Timeout;
@@ -86,12 +94,12 @@ export class SessionUploads {
    * @throws DcacheError if the request can be refused immediately.
    */
   announce(id: number, request: KvRequest, valueBytes: number, timeoutMs: number, forwarded: boolean): void {
-    if (request.type !== 'set' && request.type !== 'append') {
+    if (!isStreamable(request)) {
       throw new DcacheError('INVALID_ARGUMENT', `a ${request.type} has no value that could be streamed`);
     }
-    if (request.value.length > 0)
-      throw new DcacheError('INVALID_ARGUMENT', 'a streamed value must not also be in its request');
-    this.deps.check(request, valueBytes);
+    if (!isCut(request)) throw new DcacheError('INVALID_ARGUMENT', 'a streamed value must not also be in its request');
+    if (request.type === 'transaction') checkProgram(valueBytes, forwarded);
+    else this.deps.check(request, valueBytes);
     if (this.uploads.size >= LIMITS.maxAnnouncedValues) {
       throw new DcacheError(
         'OVERLOADED',
@@ -147,7 +155,7 @@ export class SessionUploads {
     for (const id of [...this.uploads.keys()]) this.drop(id);
   }
 
-  private begin(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): Upload {
+  private begin(id: number, request: StreamedRequest, timeoutMs: number, forwarded: boolean): Upload {
     if (this.uploads.has(id)) throw new DcacheError('INVALID_ARGUMENT', `the request id ${id} is used twice`);
     const timer = setTimeout(() => this.onTooSlow(id, timeoutMs), timeoutMs);
     const deadlineMs = performance.now() + timeoutMs;
@@ -187,7 +195,15 @@ export class SessionUploads {
     const timeLeftMs = Math.max(1, Math.floor(upload.deadlineMs - performance.now()));
     // Asked for late: it may be granted before `reserve` has returned.
     const release = (): void => upload.release();
-    this.deps.onWhole({ id, request: { ...upload.request, value }, forwarded: upload.forwarded, timeLeftMs, release });
+    this.deps.onWhole({
+      id,
+      request: joinRequest(upload.request, value),
+      forwarded: upload.forwarded,
+      timeLeftMs,
+      release,
+    });
+    // A staged batch may run for minutes. From here on, the limit of requests in flight bounds its memory.
+    if (upload.request.type === 'transaction') release();
   }
 
   private onTooSlow(id: number, timeoutMs: number): void {

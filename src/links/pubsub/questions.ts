@@ -74,9 +74,9 @@ const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
 
 export const PUBSUB_LIMITS: LinkLimits = {
   // A frame holds one message plus whatever was batched before it.
-  maxPayloadBytes: 2 * LIMITS.maxRedisRequestBytes,
+  maxPayloadBytes: 2 * LIMITS.maxPublishedBytes,
   batchBytes: LIMITS.maxSessionBatchBytes,
-  maxBacklogBytes: LIMITS.maxLinkBacklogBytes + LIMITS.maxRedisRequestBytes,
+  maxBacklogBytes: LIMITS.maxLinkBacklogBytes + LIMITS.maxPublishedBytes,
   awaitsIteration: true,
 };
 

@@ -1,9 +1,10 @@
 /** Implements the Pub/Sub commands. Channels are cluster-wide (links/pubsub). */
+import { matchesGlob } from '../../base/glob.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Subject } from '../../links/pubsub/channels.js';
 import { arg, type Command, CommandError, type CommandFlag, NO_KEYS, word } from '../exec/command.js';
-import { matchesGlob } from '../../base/glob.js';
-import type { RedisClient } from '../server/redis-client.js';
 import type { Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
 
 const FLAGS: readonly CommandFlag[] = ['pubsub', 'loading', 'stale'];
 const LISTENING: readonly CommandFlag[] = ['pubsub', 'noscript', 'loading', 'stale'];
@@ -36,6 +37,8 @@ const publish =
   (isSharded: boolean) =>
   async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
     const [channel, data] = [arg(args, 0), arg(args, 1)];
+    if (channel.length + data.length > LIMITS.maxPublishedBytes)
+      throw new CommandError(`ERR a message has at most ${LIMITS.maxPublishedBytes} bytes; nothing was published`);
     const { pubSub, service } = client.node;
     const sent = await client.requests.alone(async () => {
       if (client.authContext.mustWait) await service.access.untilKnown();

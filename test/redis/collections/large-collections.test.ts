@@ -5,7 +5,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { slotOf } from '../../../src/cluster/slots.js';
-import { keyBeside } from '../../../src/redis/collections/put-collection.js';
+import { keyBeside } from '../../../src/redis/exec/temporary-key.js';
 import { requestBytes } from '../../../src/store/request-sizes.js';
 import type { KvRequest } from '../../../src/store/requests.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';

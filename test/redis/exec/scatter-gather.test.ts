@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import { scatterGather } from '../../../src/redis/exec/scatter-gather.js';
+import { scatterGather } from '../../../src/redis/fallback/scatter-gather.js';
 import { failureReply } from '../../../src/redis/resp/error-replies.js';
 import { writtenReply } from '../../../src/redis/resp/replies.js';
 import type { Ask } from '../../../src/service/ask.js';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { COUNTED_ELEMENTS } from '../../../src/redis/exec/command.js';
-import { runSplit, type TryStep } from '../../../src/redis/exec/split-command.js';
+import { runSplit, type TryStep } from '../../../src/redis/fallback/split-command.js';
 import type { Reply } from '../../../src/redis/resp/replies.js';
 
 const ELEMENTS: readonly Buffer[] = Array.from({ length: 10_000 }, (_, i) => Buffer.from(`${i}`));
