@@ -87,6 +87,13 @@ export const ERRORS = {
   VALUE_TOO_LARGE: row('INVALID_ARGUMENT', EXIT_USAGE, 'not-done', false, 'The value exceeds the value size limit.'),
   NOT_FOUND: row('NOT_FOUND', EXIT_NEGATIVE, 'not-done', false, 'The key does not exist.'),
   OVERLOADED: row('RESOURCE_EXHAUSTED', EXIT_UNAVAILABLE, 'not-done', true, 'A bounded queue is full; slow down.'),
+  KEY_LOCKED: row(
+    'UNAVAILABLE',
+    EXIT_UNAVAILABLE,
+    'not-done',
+    true,
+    'A large transaction has locked the key. Only nodes receive this code, and they keep waiting.',
+  ),
   NO_LEADER: row(
     'UNAVAILABLE',
     EXIT_UNAVAILABLE,

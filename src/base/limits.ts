@@ -299,6 +299,8 @@ export const LIMITS = {
   maxCrossPartitionBytes: 16 * MIB,
   /** A partition with more bytes of unresolved transactions accepts no further ones. A transfer's first message has them all. */
   maxNoteBytes: 4 * MIB,
+  /** A resync does not begin while the pieces of staged batches exceed this, because its first message has them too. */
+  maxTransferredPieceBytes: 16 * MIB,
   /** The longest that a backup pauses writes, if its collector dies or a node is slow. */
   maxCapturePauseMs: 800,
   /** A node releases a capture that is not read for this long. */

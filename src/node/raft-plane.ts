@@ -2,18 +2,18 @@
 import { Compression } from '../actors/compression/compression.js';
 import type { PackedTotals } from '../actors/compression/packed-writes.js';
 import type { ControlEvent } from '../actors/control/events.js';
-import { Captures, type PartitionToCut } from '../actors/data/capture.js';
+import { batchInProgress, Captures, type PartitionToCut } from '../actors/data/capture.js';
 import type { DataPlane, DataStats } from '../actors/data/data-plane.js';
 import { DataSide } from '../actors/raft-mode/data-side.js';
 import { Router } from '../actors/raft-mode/raft-router.js';
 import { StateMachine } from '../actors/raft-mode/state-machine.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
-import { LinkForwarder } from '../grpc/session/link-forwarder.js';
-import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { answerTo } from '../service/ask.js';
 import type { ClusterView } from '../cluster/view.js';
+import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
+import { LinkForwarder } from '../grpc/session/link-forwarder.js';
+import { answerTo } from '../service/ask.js';
 import type { Caller, KvRequest } from '../store/requests.js';
 import { SegmentKvStore } from '../store/segment-kv-store.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
@@ -67,6 +67,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     this.kvStore = store;
     const stateMachine = new StateMachine(store);
     this.router = new Router({
+      defersBatches: (nowMs) => this.captures.gate.defersBatches(nowMs),
       stateMachine,
       forwarder: this.forwarder,
       scheduler: eventLoopScheduler,
@@ -99,10 +100,13 @@ export class RaftPlane implements NodePlane, DataPlane {
 
   private async partitionsToCut(): Promise<readonly PartitionToCut[]> {
     const { router, dataSide, kvStore } = this;
+    if (!kvStore.batches.isEmpty) throw batchInProgress();
     // A read is answered here once this node has applied its ReadIndex.
     await answerTo((caller) => router.ask({ type: 'count' }, LIMITS.defaultRequestTimeoutMs, false, caller));
     const settled: PartitionToCut['settled'] = () =>
-      dataSide.isBetweenEntries ? { store: kvStore.segmentStore, timeMs: router.readTimeMs() } : undefined;
+      dataSide.isBetweenEntries && kvStore.batches.isEmpty
+        ? { store: kvStore.segmentStore, timeMs: router.readTimeMs() }
+        : undefined;
     return [{ number: 0, settled }];
   }
 

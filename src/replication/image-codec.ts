@@ -2,10 +2,11 @@
  * Encodes a group image as a file. This is an on-disk format, so any change needs a new format number. Integers are
  * varints, and a list is its length followed by its items.
  *
- *   file      := frame(head) partition* frame(contents) block*
+ *   file      := frame(head) partition* batches* frame(contents) block*
  *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
  *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* (cutLife cutSerial)? numberOfPartitions
  *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte))*        as sent to a learner (transfer-codec.ts); facts of each sealed segment
+ *   batches   := frame(count) frame(name reservedBytes bytes)*        the notes of staged batches, for each partition; formats 3 and 4
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
  *   block     := the bytes of each raw segment, each kept one and each shard, in that order
  *
@@ -15,12 +16,12 @@
  */
 import { ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
-import { EMPTY_BYTES } from '../base/bytes.js';
+import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../base/bytes.js';
 import { type Incarnation, isClusterId } from '../base/ids.js';
 import { readFormat, readIncarnation, readNodeId, writeList, writeNodeId } from '../cluster/field-codec.js';
-import { hashBytes } from '../store/segments/byte-hash.js';
 import { FIRST_TAG, IndexCursor } from '../store/index/hash-index.js';
 import { seedOfCluster, SipKeyHash } from '../store/index/key-hash.js';
+import { hashBytes } from '../store/segments/byte-hash.js';
 import { type SegmentLayout, segmentOf } from '../store/segments/layout.js';
 import { PartitionStore } from '../store/segments/partition-store.js';
 import { factsOf } from '../store/segments/segment-table.js';
@@ -35,6 +36,7 @@ import {
   type LiveHoldings,
   type PartitionImage,
 } from './group-image.js';
+import { isBatchNote } from './notes.js';
 import type { LooseShard, OwedSegment } from './parity-shards.js';
 import { type KeptSegment, SegmentCandidates } from './reusable-segments.js';
 import { readBegin, readFacts, readList, writeBegin, writeFacts } from './transfer-codec.js';
@@ -46,6 +48,8 @@ const FORMAT = 1;
  * version 7 on.
  */
 const FORMAT_OF_DEPARTED = 2;
+/** It is added to either format if the image has staged batches, which need cluster version 10. */
+const WITH_BATCHES = 2;
 const FRAME_HEAD_BYTES = 8;
 
 /** Bytes that are accessed lazily, when they are about to be written. */
@@ -62,10 +66,11 @@ interface Contents {
 /** Yields the pieces of the file in order. Blocks are views of the image's memory. */
 export function* encodeImage(image: GroupImage): Generator<Uint8Array, void> {
   const { group, partitions, parity, kept } = image;
-  yield headFrame(image, partitions.length);
+  yield headFrame(image, partitions);
   const blocks: Later[] = [];
   const keep = ({ bytes, length }: Segment): boolean => blocks.push({ bytes: bytes.subarray(0, length) }) > 0;
   for (const partition of partitions) yield* encodePartition(group, partition, keep);
+  yield* encodeBatches(partitions);
   yield* encodeContents({ blocks, kept: kept.all(), ...parity });
 }
 
@@ -84,7 +89,7 @@ export interface ImageCut {
  */
 export function cutImage(head: ImageHead, cut: CutName, holdings: LiveHoldings): ImageCut {
   const { partitions, parity } = holdings;
-  const frames = [headFrame({ ...head, lives: [], cut }, partitions.length)];
+  const frames = [headFrame({ ...head, lives: [], cut }, partitions)];
   const blocks: Loan[] = [];
   // What an acting primary has raw beside its parity shard is a cache.
   const keep = (segment: Segment): boolean => head.place < head.logStarts.length && blocks.push(segment.lend()) > 0;
@@ -93,6 +98,7 @@ export function cutImage(head: ImageHead, cut: CutName, holdings: LiveHoldings):
   const shards = parity.shards.map((shard) => ({ ...shard, block: new Loan(shard.block) }));
   function* pieces(): Generator<Uint8Array, void> {
     yield* frames;
+    yield* encodeBatches(partitions);
     yield* encodeContents({ blocks, kept: [], shards, owed: parity.owed });
   }
   const end = (): void => {
@@ -131,14 +137,29 @@ export function readHead(reader: ByteReader): ImageHead {
 
 function headFrame(
   image: ImageHead & Pick<GroupImage, 'lives' | 'cut' | 'hasDeparted'>,
-  partitions: number,
+  partitions: readonly PartitionImage[],
 ): Uint8Array {
   return frame((writer) => {
-    writeHead(writer.uint8(image.hasDeparted === true ? FORMAT_OF_DEPARTED : FORMAT), image);
+    const format = image.hasDeparted === true ? FORMAT_OF_DEPARTED : FORMAT;
+    writeHead(writer.uint8(format + (hasBatches(partitions) ? WITH_BATCHES : 0)), image);
     writeList(writer, image.lives, (life) => writer.varint(life));
     writeList(writer, image.cut ? [image.cut] : [], ({ life, serial }) => writer.varint(life).varint(serial));
-    writer.varint(partitions);
+    writer.varint(partitions.length);
   });
+}
+
+function hasBatches(partitions: readonly PartitionImage[]): boolean {
+  return partitions.some(({ header }) => header.notes?.some(([name]) => isBatchNote(name)));
+}
+
+/** These notes are too large for one event-loop iteration. Their bytes never change, so they can be encoded later. */
+function* encodeBatches(partitions: readonly PartitionImage[]): Generator<Uint8Array, void> {
+  for (const { header } of hasBatches(partitions) ? partitions : []) {
+    const notes = header.notes?.flatMap(([name, note]) => (note && isBatchNote(name) ? { name, ...note } : [])) ?? [];
+    yield frame((writer) => writer.varint(notes.length));
+    for (const { name, reservedBytes, bytes } of notes)
+      yield frame((writer) => writer.lengthAndBytes(fromLatin1(name)).varint(reservedBytes).lengthAndBytes(bytes));
+  }
 }
 
 function* encodeContents({ blocks, kept, ...parity }: Contents): Generator<Uint8Array, void> {
@@ -174,7 +195,8 @@ function* encodePartition(
   const sealed = store.sealedListings();
   yield frame((writer) => {
     const start = { opened: store.table.opened, open: openImages(store), headless: store.headless.list() };
-    const header = encodeHeader(partition.header);
+    const notes = partition.header.notes?.filter(([name]) => !isBatchNote(name));
+    const header = encodeHeader({ ...partition.header, notes });
     writeBegin(writer, { type: 'transfer-begin', ...cut, ...start, epoch: 0, indexEpoch, header, sealed });
     writeList(writer, entries, ({ epoch, bytes }) => writer.varint(epoch).lengthAndBytes(bytes));
   });
@@ -285,10 +307,10 @@ class ImageReader {
 
   *read(): Generator<void, ReadImage> {
     const reader = this.frame();
-    const format = readFormat(reader, 'file of values', FORMAT, FORMAT_OF_DEPARTED);
+    const format = readFormat(reader, 'file of values', FORMAT, FORMAT_OF_DEPARTED + WITH_BATCHES);
     const head = {
       ...readHead(reader),
-      hasDeparted: format === FORMAT_OF_DEPARTED,
+      hasDeparted: format === FORMAT_OF_DEPARTED || format === FORMAT_OF_DEPARTED + WITH_BATCHES,
       lives: readList(reader, () => readIncarnation(reader)),
       cut: readList(reader, () => ({ life: reader.varint(), serial: reader.varint() }))[0],
     };
@@ -296,6 +318,7 @@ class ImageReader {
     const hash = new SipKeyHash(seedOfCluster(head.clusterId));
     for (let left = reader.varint(); left > 0; left--)
       yield* this.readPartition(new PartitionStore(pool, layout, hash));
+    if (format > WITH_BATCHES) yield* this.readBatches();
     this.readContents();
     for (const readBlock of this.blocks) {
       readBlock();
@@ -326,6 +349,21 @@ class ImageReader {
     for (let left = begin.sealed.length; left > 0; left--) {
       this.readSealed(store);
       yield;
+    }
+  }
+
+  private *readBatches(): Generator<void, void> {
+    for (const [i, partition] of this.partitions.entries()) {
+      const notes = [...(partition.header.notes ?? [])];
+      for (let left = this.frame().varint(); left > 0; left--) {
+        const reader = this.frame();
+        notes.push([
+          toLatin1(reader.lengthAndBytes()),
+          { reservedBytes: reader.varint(), bytes: reader.lengthAndBytes() },
+        ]);
+        yield;
+      }
+      this.partitions[i] = { ...partition, header: { ...partition.header, notes } };
     }
   }
 

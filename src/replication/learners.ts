@@ -103,6 +103,10 @@ export class Learners {
     return bytes;
   }
 
+  get isAnyWaiting(): boolean {
+    return [...this.learners.values()].some(({ stream }) => !stream.hasBegun && !stream.isBroken);
+  }
+
   progressOf(peer: GroupMember, joinIndex: number): PeerProgress | undefined {
     const learner = this.find(peer, joinIndex);
     return learner === undefined || learner.stream.isBroken ? undefined : learner.progress;
@@ -136,13 +140,14 @@ export class Learners {
 
   /**
    * Starts the streams that have been accepted, and cuts the next segments.
+   * @param header Undefined while no stream may start.
    * @param rebuildsAhead See TransferStream.cut.
    */
-  cut(header: () => EntryHeader, rebuildsAhead: boolean, nowMs: number): void {
+  cut(header: (() => EntryHeader) | undefined, rebuildsAhead: boolean, nowMs: number): void {
     const { store, log } = this.state;
     for (const { progress, stream } of this.learners.values()) {
       if (stream.isBroken) continue;
-      if (!stream.hasBegun && progress.hasPromised) {
+      if (!stream.hasBegun && progress.hasPromised && header !== undefined) {
         stream.begin(store, log, this.epoch, header());
         progress.beginAt(log.lastIndex);
       }

@@ -16,26 +16,26 @@
 import { assert } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
-import { sameMember, type GroupMember, type JoiningMember, type PartitionName } from '../cluster/map/cluster-map.js';
+import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
-import { AppendSender, PeerProgress } from './peers.js';
+import { decodeHeader, encodeHeader, type EntryHeader } from './entry-codec.js';
+import type { GroupJournal } from './group-journal.js';
+import type { KeptSums } from './kept-sums.js';
 import { Learners } from './learners.js';
 import type { AppendReply, GroupPort, TransferKept, TransferTaken } from './messages.js';
-import { decodeHeader, encodeHeader } from './entry-codec.js';
-import type { GroupJournal } from './group-journal.js';
-import type { ParityFolds } from './parity-shards.js';
-import type { KeptSums } from './kept-sums.js';
 import type { NodeMemory } from './node-memory.js';
 import type { Note, Notes } from './notes.js';
+import type { ParityFolds } from './parity-shards.js';
 import {
   advance,
   applierTo,
   applyThrough,
-  unappliedCost,
   type PartitionState,
+  unappliedCost,
   withAllNotes,
 } from './partition-state.js';
+import { AppendSender, PeerProgress } from './peers.js';
 import { PrimaryMemory, ReleaseQueue } from './primary-memory.js';
 import type { RecordedStore } from './recorded-store.js';
 import type { TransferPace } from './transfer-pace.js';
@@ -255,6 +255,11 @@ export class Primary {
     return (this.newest ?? this.deps.state).notes;
   }
 
+  /** Whether a learner's stream cannot start before staged batches have ended. */
+  get delaysResync(): boolean {
+    return this.notes.batchBytes > LIMITS.maxTransferredPieceBytes && this.learners.isAnyWaiting;
+  }
+
   /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
   setNote(name: string, note: Note | undefined): void {
     this.notes.apply([name, note]);
@@ -409,7 +414,10 @@ export class Primary {
     const isHurried = state.log.journal === undefined || !this.releases.isEmpty;
     for (const peer of this.backups) sender.sendTo(peer, this.epoch, nowMs, isHurried);
     if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
-    if (newest !== undefined) learners.cut(() => withAllNotes(newest.header(), newest.notes), !memory.isShort, nowMs);
+    if (newest !== undefined) {
+      const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes);
+      learners.cut(this.delaysResync ? undefined : header, !memory.isShort, nowMs);
+    }
     for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);
     this.maybeCommit();
     state.log.dropThrough(Math.min(this.commitIndex, learners.neededFrom(memory.learnerLogBytes) - 1));

@@ -47,7 +47,7 @@ export class RecordedStore {
   ) {
     const { store, header } = state;
     this.state = state;
-    this.notes = new Notes(state.notes.all);
+    this.notes = state.notes.fork();
     store.checksBytes = true;
     this.recorder = new EntryRecorder(store, () => this.header(), LIMITS.maxEntryBytes, state.log.buffers);
     this.segments = new SegmentStore({
@@ -86,6 +86,7 @@ export class RecordedStore {
    * store must not be used afterwards.
    */
   takeBack(): void {
+    this.state.notes.dropFork();
     const { log, store, appliedIndex } = this.state;
     for (let index = log.lastIndex; index > appliedIndex; index--) undoEntry(store, log.get(index).bytes);
   }

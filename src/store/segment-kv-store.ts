@@ -18,22 +18,23 @@ import { ALL_DATABASES } from './databases.js';
 import { FIRST_TAG } from './index/hash-index.js';
 import { type HashSeed, seedOfCluster, SipKeyHash } from './index/key-hash.js';
 import { KvDecisions } from './kv-decisions.js';
-import type { SegmentLayout } from './segments/layout.js';
 import { type LoggedWrite, UPLOAD_GONE } from './log/logged-writes.js';
+import { Uploads } from './log/uploads.js';
+import { tracksReads } from './reclaim/eviction-policy.js';
 import { type MemoryRules, sameRules } from './reclaim/memory-cap.js';
 import { removeKeys } from './remove-keys.js';
-import { storeRepacked } from './segments/repacking.js';
 import type { KeyWrite, ReadReply, ReadRequest, Rejection, WriteReply, WriteRequest } from './requests.js';
-import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './snapshot/segment-kv-snapshot.js';
+import type { SegmentLayout } from './segments/layout.js';
+import { storeRepacked } from './segments/repacking.js';
 import { SegmentStore } from './segments/segment-store.js';
 import { SEGMENT_OBJECT_BYTES } from './segments/segment.js';
 import { SlabPool } from './segments/slab-pool.js';
+import { type KvState, SegmentKvRestore, SegmentKvSnapshot } from './snapshot/segment-kv-snapshot.js';
 import { cutSnapshot } from './snapshot/snapshot.js';
 import { hashOfStore } from './snapshot/state-hash.js';
+import { LoggedBatches } from './staged/logged-batches.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from './store.js';
-import { Uploads } from './log/uploads.js';
 import type { KeyEventBuffer } from './watch/key-event-buffer.js';
-import { tracksReads } from './reclaim/eviction-policy.js';
 
 /**
  * The store's options. The layout and key length are configurable for tests; a cluster uses the standard ones on every
@@ -58,6 +59,7 @@ const FLUSH_KEYS = 1024;
 const UNFOUNDED: HashSeed = { low: 0, high: 0 };
 
 export class SegmentKvStore implements KvStore {
+  readonly batches = new LoggedBatches();
   private readonly options: SegmentKvStoreOptions;
   private readonly pool: SlabPool;
   private seed = UNFOUNDED;
@@ -158,11 +160,18 @@ export class SegmentKvStore implements KvStore {
   apply(write: LoggedWrite): WriteReply | undefined {
     switch (write.type) {
       case 'flush':
-        return this.flush(write);
+        return this.batches.refusalOf(write) ?? this.flush(write);
+      case 'stage':
+      case 'resolve':
+      case 'step':
+        return this.batches.apply(this.decisions, write);
       case 'piece':
         return this.uploads.add(this.segments, write);
-      case 'finish':
-        return this.uploads.finish(this.segments, this.decisions, write);
+      case 'finish': {
+        const refusal = this.batches.refusalOf(write.write);
+        if (refusal !== undefined) this.uploads.drop(this.segments, write.upload);
+        return refusal ?? this.uploads.finish(this.segments, this.decisions, write);
+      }
       case 'execute': {
         const uploaded = this.uploads.takeWrite(this.segments, write.upload);
         return uploaded === undefined ? UPLOAD_GONE : this.apply(uploaded);
@@ -175,11 +184,11 @@ export class SegmentKvStore implements KvStore {
         return undefined;
       case 'set':
       case 'transaction': {
-        const decided = this.packing.asDecided(write);
+        const decided = this.batches.refusalOf(write) ?? this.packing.asDecided(write);
         return decided.type === 'rejected' ? decided : this.decisions.write(decided);
       }
       default:
-        return this.decisions.write(write);
+        return this.batches.refusalOf(write) ?? this.decisions.write(write);
     }
   }
 
@@ -230,13 +239,17 @@ export class SegmentKvStore implements KvStore {
       .number(this.founded ? 1 : 0);
     if (this.clockOffsetMs > 0) own.number(this.clockOffsetMs);
     this.uploads.addTo(own);
+    this.batches.addTo(own);
     return hashOfStore(this.segments) + own.hex();
   }
 
   snapshot(): StoreSnapshot {
     const { seed, founded, lastVersion, clockOffsetMs } = this;
     const uploads = this.uploads.list();
-    return new SegmentKvSnapshot({ seed, founded, lastVersion, clockOffsetMs, uploads }, cutSnapshot(this.segments));
+    return new SegmentKvSnapshot(
+      { seed, founded, lastVersion, clockOffsetMs, uploads, batches: this.batches.all },
+      cutSnapshot(this.segments),
+    );
   }
 
   startRestore(): StoreRestore {
@@ -254,6 +267,8 @@ export class SegmentKvStore implements KvStore {
     this.lastVersion = state.lastVersion;
     this.clockOffsetMs = state.clockOffsetMs;
     this.uploads.restore(state.uploads);
+    this.batches.replace(state.batches);
+    store.cap.reservedBytes = this.batches.reservedBytes;
     this.options.news?.watch.onAllChanged();
   }
 

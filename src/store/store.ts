@@ -5,9 +5,10 @@
  * Time is the log time, which moves only through `advanceTime` and never backwards (docs/internals/raft.md). A key that
  * has expired by the log time does not exist.
  */
-import type { MemoryRules } from './reclaim/memory-cap.js';
 import type { LoggedWrite } from './log/logged-writes.js';
+import type { MemoryRules } from './reclaim/memory-cap.js';
 import type { ReadReply, ReadRequest, WriteReply, WriteRequest } from './requests.js';
+import type { LoggedBatches } from './staged/logged-batches.js';
 
 /**
  * The categories of memory use: existing values (`live`), removed values (`dead`), the unused ends of segments
@@ -73,6 +74,9 @@ export interface KvStore {
   setMemoryRules(rules: MemoryRules): void;
   /** Applies the result of the leader's `takeReadMarks`, so that all nodes consider the same values cold. */
   applyReadMarks(marks: readonly number[]): void;
+  /** The staged batches. The caller of `read` checks their locks. */
+  readonly batches: LoggedBatches;
+
   /** Sets the cluster id. It must be called before the first write; a later call has no effect. */
   onFounded(clusterId: string): void;
   /**

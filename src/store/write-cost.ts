@@ -42,6 +42,8 @@ export interface WriteCost {
   readonly grows: boolean;
   /** For a transaction, the most by which the live data grows. */
   readonly growthBytes?: number;
+  /** For a piece of a staged batch, the memory that all pieces need. */
+  readonly totalBytes?: number;
 }
 
 const FREE: WriteCost = { bytes: 0, grows: false };

@@ -45,6 +45,8 @@ interface Expiry {
 type Write<Type extends WriteRequest['type']> = Extract<WriteRequest, { type: Type }>;
 
 export class MapStore implements KvStore {
+/** It stays empty, because this store stages nothing. */
+readonly batches = new LoggedBatches();
   memoryRules = NO_CAP;
   clockOffsetMs = 0;
   private records = new Map<string, MapRecord>();

@@ -26,7 +26,8 @@ export function scriptsOf(watch: KeyWatch): ScriptEngine {
     get seen() {
       return SHARED.seen;
     },
-    beginLong: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.beginLong(...all),
+    openStaged: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.openStaged(...all),
+beginLong: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.beginLong(...all),
   };
 }
 

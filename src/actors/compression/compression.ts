@@ -170,6 +170,15 @@ export class LoggedRepacking {
     return writes.length === 0 ? undefined : writes;
   }
 
+  /** Returns the writes that compress values which were stored uncompressed. */
+  writesFor(keys: readonly Uint8Array[]): readonly LoggedWrite[] {
+    const store = this.deps.store();
+    return keys.flatMap((key): LoggedWrite | [] => {
+      const value = repacked(store, key, (plain) => this.deps.writes.pack(key, plain));
+      return value === undefined ? [] : { type: 'repack', key, ...value };
+    });
+  }
+
   private dropUnneeded(clearedBelow: number): boolean {
     const number = closedDictionaries(this.deps.dictionaries()).find((closed) => closed < clearedBelow);
     if (number === undefined) return false;

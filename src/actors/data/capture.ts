@@ -71,11 +71,18 @@ export interface CapturesDeps {
 const DONE: CaptureReply = { cut: undefined, segments: EMPTY_BYTES };
 /** The gate may stay closed for this many times as long as writes may be paused. */
 const GATE_PAUSES = 5;
+/** A collector that waits for staged batches asks again within this time. */
+const DEFER_BATCHES_MS = 2_000;
 const BATCH_BYTES = 480 * 1024;
 const REBUILDS_AT_ONCE = 4;
 
 export function interrupted(why: string): DcacheError {
   return new DcacheError('WRONG_NODE', why);
+}
+
+/** Makes the collector wait at `open`, where it pauses no writes. */
+export function batchInProgress(): DcacheError {
+  return new DcacheError('OVERLOADED', 'a large transaction is being written');
 }
 
 /** A node takes part in one capture at a time. */
@@ -173,6 +180,7 @@ class NodeCapture {
 
   private async open(): Promise<void> {
     this.expectCollector();
+    this.gate.batchesWaitUntilMs = this.deps.scheduler.nowMs() + DEFER_BATCHES_MS;
     this.partitions = await this.deps.partitions();
   }
 
@@ -212,6 +220,7 @@ class NodeCapture {
     );
     const registry = writeRegistry(new ByteWriter(), this.deps.registry() ?? EMPTY_REGISTRY).finish();
     this.expectCollector();
+    this.gate.batchesWaitUntilMs = -Infinity;
     this.gate.open();
     this.unpause();
     await Promise.all(this.partitions.flatMap(({ primary }) => primary?.confirm() ?? []));

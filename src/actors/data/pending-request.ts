@@ -96,6 +96,21 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
     this.isPlaced = true;
   }
 
+  /** See `Caller`. Only a client that cannot state a timeout has its requests retried, or their deadlines extended. */
+  extendDeadline(nowMs: number, isAllowed = this.pauseMs > 0): boolean {
+    if (isAllowed) this.deadlineMs = nowMs + this.timeoutMs;
+    return isAllowed;
+  }
+
+  /**
+   * Call it periodically while the request waits for a staged batch that makes progress (I55). The deadline of another
+   * node cannot be extended from here, so its request is returned in time, and is sent again.
+   */
+  onLockWait(nowMs: number): void {
+    if (!this.forwarded && !isMessage(this.request)) this.extendDeadline(nowMs);
+    else if (!this.mayHaveApplied && this.deadlineMs - nowMs < this.timeoutMs / 2) this.failed(keyLocked());
+  }
+
   /** Receives the reply from the node that it was forwarded to, or from code that replies before it is accepted. */
   onReply(reply: KvReply): void {
     this.done(reply);
@@ -113,6 +128,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
       onReply: (reply) => this.tell(reply),
       onFailure: (error) => this.replyWithFailure(error),
       onPlaced: () => this.onPlaced(),
+      extendDeadline: (nowMs) => this.extendDeadline(nowMs),
     };
   }
 
@@ -127,6 +143,10 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 }
 
+export function keyLocked(): DcacheError {
+  return new DcacheError('KEY_LOCKED', 'a large transaction has locked the key; nothing was changed');
+}
+
 /** Wraps a caller that is not itself a PendingRequest. */
 class Relayed extends PendingRequest {
   private readonly caller: Caller<KvAnswer>;
@@ -134,6 +154,10 @@ class Relayed extends PendingRequest {
   constructor(caller: Caller<KvAnswer>) {
     super();
     this.caller = caller;
+  }
+
+  override extendDeadline(nowMs: number): boolean {
+    return super.extendDeadline(nowMs, this.pauseMs > 0 || this.caller.extendDeadline?.(nowMs) === true);
   }
 
   override onPlaced(): void {

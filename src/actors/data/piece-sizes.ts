@@ -1,10 +1,8 @@
-/** Defines how large values are split into pieces, in both modes. Simulations use smaller sizes. */
+/** Defines how large values and staged batches are split into pieces, in both modes. Simulations use smaller sizes. */
 import { LIMITS } from '../../base/limits.js';
+import type { StepSizes } from '../../store/staged/plan-batch.js';
 
-export interface PieceSizes {
-  /** Values larger than this are split into pieces. */
-  readonly largeValueBytes: number;
-  readonly pieceBytes: number;
+export interface PieceSizes extends StepSizes {
   readonly maxInFlightBytes: number;
 }
 
@@ -12,4 +10,6 @@ export const PIECE_SIZES: PieceSizes = {
   largeValueBytes: LIMITS.largeValueBytes,
   pieceBytes: LIMITS.valuePieceBytes,
   maxInFlightBytes: LIMITS.maxPieceBytesUnderWay,
+  stepItems: 256,
+  stepBytes: 256 * 1024,
 };

@@ -6,6 +6,7 @@
 import { DcacheError } from '../../base/errors.js';
 import { type ClusterView, describeShortage } from '../../cluster/view.js';
 import { type Caller, isWrite, type KvRequest } from '../../store/requests.js';
+import { isMessage } from '../../store/scripts.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import { type PendingRequest, PendingRequests } from './pending-request.js';
 
@@ -38,7 +39,11 @@ export abstract class RequestRouter<Parts extends RequestRouterDeps> {
     this.deps = deps;
     this.pending = new PendingRequests(deps.scheduler, {
       deadlineError: (pending) => this.deadlineError(pending),
-      onForwardFailed: (pending, failure) => this.onForwardFailed(pending, failure),
+      onForwardFailed: (pending, failure) => {
+        if (failure.code !== 'KEY_LOCKED' || isMessage(pending.request)) return this.onForwardFailed(pending, failure);
+        pending.extendDeadline(deps.scheduler.nowMs());
+        this.routeAgain(pending);
+      },
     });
     this.backoff = new RetryBackoff(longestWaitMs);
   }

@@ -2,11 +2,17 @@
 export class TransactionGate {
   /** The number of writing attempts that have passed the gate and not ended. Coordinators maintain it. */
   passed = 0;
+  /** Until this monotonic time no batch begins staging, because a backup waits for those that have begun. */
+  batchesWaitUntilMs = -Infinity;
   /** Set while the gate is closed. */
   private waiting: (() => void)[] | undefined;
 
   get isClosed(): boolean {
     return this.waiting !== undefined;
+  }
+
+  defersBatches(nowMs: number): boolean {
+    return nowMs < this.batchesWaitUntilMs;
   }
 
   close(): void {

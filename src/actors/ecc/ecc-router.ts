@@ -141,10 +141,14 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     return this.draining ? undefined : this.routes[this.numberOf(key)]?.name;
   }
 
-  /** See `PartitionRoutes`. */
-  send(request: KvRequest, timeoutMs: number): Promise<KvReply> {
+  /**
+   * See `PartitionRoutes`.
+   * @param whole The request of which it is a part.
+   */
+  send(request: KvRequest, timeoutMs: number, whole?: PendingRequest): Promise<KvReply> {
+    const extendDeadline = (nowMs: number): boolean => whole?.extendDeadline(nowMs) === true;
     return new Promise((onReply, onFailure) => {
-      const asked = this.pending.accept(request, timeoutMs, false, { onReply, onFailure });
+      const asked = this.pending.accept(request, timeoutMs, false, { onReply, onFailure, extendDeadline });
       try {
         if (asked !== undefined) this.route(asked);
       } catch (error) {
@@ -174,7 +178,7 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
   private async routeToAll(pending: PendingRequest): Promise<void> {
     const { request } = pending;
     const { length: partitions } = this.routes;
-    const ask: Ask = (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()));
+    const ask: Ask = (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()), pending);
     try {
       if (request.type === 'count') pending.done(await countAll(partitions, ask, request));
       else if (request.type === 'scan') pending.done(await scanAll(partitions, request, ask));

@@ -55,6 +55,8 @@ export interface LedPartition {
   lastChangeOf(tag: number): number;
   /** The newest notes, which only `setNote` changes. */
   readonly notes: Notes;
+  /** Whether a learner's stream cannot start before staged batches have ended. */
+  readonly delaysResync: boolean;
   /** Sets or removes a note, inside `change`. It is logged even if it changes nothing. */
   setNote(name: string, note: Note | undefined): void;
   readonly memory: PartitionMemory;

@@ -116,6 +116,7 @@ export class DataSide {
     this.restoring = true;
     try {
       // The old state first, or there would be two, and twice the memory. Nobody is answered from it any more.
+      stateMachine.store.batches.replace(new Map());
       stateMachine.store.apply({ type: 'flush' });
       const restore = stateMachine.store.startRestore();
       for await (const piece of files.read(file)) restore.write(piece);

@@ -14,7 +14,7 @@ import type { LogTime } from '../../store/log/log-clock.js';
 import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import type { Caller, KeyEvent, KeyRequest, KvReply, KvRequest } from '../../store/requests.js';
-import { isLongScript, type ScriptEngine } from '../../store/scripts.js';
+import { isLongScript, KeyNeeded, type ScriptEngine } from '../../store/scripts.js';
 import type { LongScripts } from '../data/long-scripts.js';
 import { type PendingScript, scriptReply, type UnloggedScripts } from './unlogged-scripts.js';
 
@@ -31,6 +31,8 @@ export interface ScriptPathDeps {
   hasLargeElements(): boolean;
   /** Proposes a request ahead of the queued writes. Without `mustBeFirst`, it passes only those in its own entry. */
   propose(request: KvRequest, timeoutMs: number, caller: Caller, mustBeFirst: boolean): void;
+  /** Takes a script that has met a key of a staged batch, for which the reader throws KeyNeeded. */
+  onLocked(pending: PendingScript): void;
   /** Schedules another call of `run`. */
   runLater(): void;
 }
@@ -110,8 +112,8 @@ export class ScriptPath {
     );
     if (pending === undefined) return false;
     const { request } = pending;
-    const done = long.take(pending, request, clockOffsetMs, () =>
-      engine.beginLong(request, beginReads(), timeMs - clockOffsetMs),
+    const done = this.unlessLocked(pending, () =>
+      long.take(pending, request, clockOffsetMs, () => engine.beginLong(request, beginReads(), timeMs - clockOffsetMs)),
     );
     if (done === undefined) return false;
     this.waiting = this.waiting.filter((each) => each !== pending);
@@ -131,6 +133,18 @@ export class ScriptPath {
     } as const;
     this.propose({ keys: new Set(keysOf(pending)), scripts: [pending] }, write, [reply]);
     return true;
+  }
+
+  /** Returns undefined if the script has to wait for a lock. */
+  private unlessLocked<Result>(pending: PendingScript, run: () => Result): Result | undefined {
+    try {
+      return run();
+    } catch (error) {
+      if (!(error instanceof KeyNeeded)) throw error;
+      this.waiting = this.waiting.filter((each) => each !== pending);
+      this.deps.onLocked(pending);
+      return undefined;
+    }
   }
 
   private isUploaded(requests: readonly KeyRequest[]): boolean {
@@ -196,7 +210,8 @@ export class ScriptPath {
     let isWriteFree = true;
     let changes: readonly KeyRequest[] | undefined;
     for (const [place, pending] of scripts.entries()) {
-      const answer = engine.run(pending.request.script, pending.request.requests);
+      const answer = this.unlessLocked(pending, () => engine.run(pending.request.script, pending.request.requests));
+      if (answer === undefined) return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
       const reply = scriptReply(answer.encodedReply);
       if (answer.isStopped) {
         if (isWriteFree) unlogged.answer(pending, reply, unlogged.basisOf(engine.seen));

@@ -22,6 +22,8 @@ type Replies = readonly (WriteReply | undefined)[];
 interface Begun {
   readonly replies: Replies;
   readonly deletes?: LastDeletes | undefined;
+  /** Set if it has done a time slice of work for a staged batch, of which a lagging replica gets many at once. */
+  needsPause?: boolean;
 }
 
 /** The deletes per time slice. They take a few milliseconds, including the cleaning that they cause. */
@@ -61,7 +63,10 @@ export class StateMachine {
    * Throws like `apply`.
    */
   work(entry: Entry): boolean {
-    return this.begin(entry).deletes?.execute(this.store, DELETES_A_TURN) === true;
+    const begun = this.begin(entry);
+    if (begun.needsPause !== true) return begun.deletes?.execute(this.store, DELETES_A_TURN) === true;
+    begun.needsPause = false;
+    return true;
   }
 
   /**
@@ -130,7 +135,7 @@ export class StateMachine {
       if (isDone && write.lastDeletes !== undefined) deletes = new LastDeletes(write.lastDeletes);
       return reply;
     });
-    return { replies, deletes };
+    return { replies, deletes, needsPause: writes[0]?.type === 'step' || writes[0]?.type === 'stage' };
   }
 
   private takeDictionaries(dictionaries: Dictionaries): void {

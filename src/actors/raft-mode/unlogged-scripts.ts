@@ -6,9 +6,10 @@
  */
 import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
 import type { KeyRequest, KvReply, SeenKey } from '../../store/requests.js';
-import { isLongScript, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
+import { isLongScript, isStaged, KeyNeeded, type ScriptedTransaction, type ScriptEngine } from '../../store/scripts.js';
 import type { KvStore } from '../../store/store.js';
 import type { PendingRequest } from '../data/pending-request.js';
+import { unlessLocked } from './locked-reads.js';
 
 export type PendingScript = PendingRequest<ScriptedTransaction>;
 
@@ -50,7 +51,8 @@ export class UnloggedScripts {
    * leader can hold up the scripts that would restart it forever.
    */
   runsLocally(pending: PendingScript): boolean {
-    return pending.request.script.readsOnly && !isLongScript(pending.request) && !this.confirmed.has(pending);
+    const { request } = pending;
+    return request.script.readsOnly && !isLongScript(request) && !isStaged(request) && !this.confirmed.has(pending);
   }
 
   /** Requests the script's confirmation. Returns false if it has one already. */
@@ -92,7 +94,7 @@ export class UnloggedScripts {
    * and must run on the leader.
    */
   onConfirmed(pending: PendingScript): boolean {
-    const reply = this.runsLocally(pending) ? this.runReadOnly(pending.request) : this.takeWithheld(pending);
+    const reply = this.runsLocally(pending) ? this.tryReadOnly(pending.request) : this.takeWithheld(pending);
     if (reply === undefined) this.confirmed.add(pending);
     else pending.done(reply);
     return reply !== undefined;
@@ -110,6 +112,16 @@ export class UnloggedScripts {
     return this.changeNothing(basis.requests) ? reply : undefined;
   }
 
+  /** A script that meets a locked key waits for it on the leader. */
+  private tryReadOnly(request: ScriptedTransaction): KvReply | undefined {
+    try {
+      return this.runReadOnly(request);
+    } catch (error) {
+      if (error instanceof KeyNeeded) return undefined;
+      throw error;
+    }
+  }
+
   /** Returns undefined if the script has changes after all. The flag comes from its sender, which may be any release. */
   private runReadOnly(request: ScriptedTransaction): KvReply | undefined {
     const { engine, beginReads, store } = this.deps;
@@ -125,9 +137,13 @@ export class UnloggedScripts {
   }
 
   /** It is one function for the life of the store, because the engine caches rank indexes by reader. */
-  private readonly readApplied: ReadKey = (request) => this.deps.store.read(request, this.deps.store.timeMs);
+  private readonly readApplied: ReadKey = unlessLocked(
+    (request) => this.deps.store.read(request, this.deps.store.timeMs),
+    { isLocked: (key) => this.deps.store.batches.isLocked(key) },
+  );
 
   private holds({ key, version, expiresAtMs }: SeenKey): boolean {
+    if (this.deps.store.batches.isLocked(key)) return false;
     const now = this.readApplied({ type: 'inspect', key });
     if (now.type !== 'inspect') return false;
     return now.found ? now.version === version && now.expiresAtMs === expiresAtMs : version === 0;

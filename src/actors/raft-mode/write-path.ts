@@ -30,10 +30,15 @@ export interface Proposal {
 /** The fields that the leader adds to a batch besides the writes. */
 export type BatchHeader = Omit<WriteBatch, 'writes'>;
 
+/** The reply to the first write of an applied entry, or why there is none. */
+export type EntryOutcome = WriteReply | undefined | 'not-done' | 'unknown';
+
 /** The content of a proposal: writes to answer, a step of a large value, or both. */
 interface Proposed {
   readonly writes: readonly PendingWrite[];
   readonly step?: UploadStep;
+  /** Set for an entry of `addEntry`. */
+  readonly onOutcome?: (outcome: EntryOutcome) => void;
 }
 
 interface AwaitedEntry extends Proposed {
@@ -42,6 +47,10 @@ interface AwaitedEntry extends Proposed {
 
 export class WritePath {
   private queue: PendingWrite[] = [];
+  private readonly entries: {
+    readonly writes: readonly LoggedWrite[];
+    readonly onOutcome: (outcome: EntryOutcome) => void;
+  }[] = [];
   private readonly uploads: UploadQueue;
   private readonly pack: (write: KeyWrite) => KeyWrite;
   /** Called for each applied write, even if no caller is waiting for it any more. */
@@ -95,11 +104,16 @@ export class WritePath {
 
   /** Whether writes wait to be proposed. */
   get hasQueue(): boolean {
-    return this.queue.length > 0;
+    return this.queue.length + this.entries.length > 0;
   }
 
   add(write: PendingWrite): void {
     if (!this.uploads.maybeAdd(write)) this.queue.push(write);
+  }
+
+  /** Queues an entry of a staged batch, behind the writes of this event-loop iteration. */
+  addEntry(writes: readonly LoggedWrite[], onOutcome: (outcome: EntryOutcome) => void): void {
+    this.entries.push({ writes, onOutcome });
   }
 
   /** Queues a write ahead of the others. */
@@ -137,6 +151,7 @@ export class WritePath {
   takeQueue(): PendingWrite[] {
     const { queue } = this;
     this.queue = [];
+    for (const { onOutcome } of this.entries.splice(0)) onOutcome('not-done');
     return [...queue, ...this.uploads.takeAll()];
   }
 
@@ -173,6 +188,14 @@ export class WritePath {
       return proposals;
     }
     cut();
+    for (let entry = this.entries.shift(); entry !== undefined; entry = this.entries.shift()) {
+      const ticket = this.nextTicket++;
+      this.proposed.set(ticket, { writes: [], onOutcome: entry.onOutcome });
+      proposals.push({
+        ticket,
+        data: encodeWriteBatch({ ...header(), writes: entry.writes.map((write) => this.settled(write)) }),
+      });
+    }
     for (let step = this.uploads.next(); step !== undefined; step = this.uploads.next()) {
       const ticket = this.nextTicket++;
       this.proposed.set(ticket, proposedBy(step));
@@ -188,6 +211,8 @@ export class WritePath {
   private settled(write: LoggedWrite): LoggedWrite {
     // It may be that of a long script, which leaves out what it has deleted without finding it.
     if (write.type === 'execute') this.noted.settle({ type: 'flush' });
+    // From here on, reads of the batch's keys wait for it, so no further miss of them is noted.
+    if (write.type === 'resolve' && write.commits) this.noted.settle({ type: 'flush' });
     return write.type === 'finish' ? { ...write, write: this.noted.settle(write.write) } : write;
   }
 
@@ -201,7 +226,11 @@ export class WritePath {
   onProposed(ticket: number, index: number, term: number): void {
     const proposed = this.proposed.get(ticket);
     this.proposed.delete(ticket);
-    if (proposed === undefined || (proposed.writes.length === 0 && proposed.step?.type !== 'piece')) return;
+    if (
+      proposed === undefined ||
+      (proposed.writes.length === 0 && proposed.step?.type !== 'piece' && proposed.onOutcome === undefined)
+    )
+      return;
     const others = this.awaited.get(index);
     if (others === undefined) this.awaited.set(index, [{ term, ...proposed }]);
     else others.push({ term, ...proposed });
@@ -209,8 +238,9 @@ export class WritePath {
 
   /** Returns the writes of a dropped proposal, for a retry. They are definitely not done. */
   onNotProposed(ticket: number, reason: DropReason): readonly PendingWrite[] {
-    const { writes: batch = [], step } = this.proposed.get(ticket) ?? {};
+    const { writes: batch = [], step, onOutcome } = this.proposed.get(ticket) ?? {};
     this.proposed.delete(ticket);
+    onOutcome?.('not-done');
     for (const write of batch) write.mayHaveApplied = false;
     if (step !== undefined) {
       if (reason !== 'uncommitted-limit') return this.uploads.onRefused(step);
@@ -233,6 +263,7 @@ export class WritePath {
   onApplied(index: number, term: number, replies: readonly (WriteReply | undefined)[]): void {
     for (const entry of this.awaited.get(index) ?? []) {
       if (entry.step?.type === 'piece') this.onPieceApplied(entry.step, entry.term === term, replies[0]);
+      entry.onOutcome?.(entry.term === term ? replies[0] : 'not-done');
       entry.writes.forEach((write, position) => {
         const reply = replies[position];
         if (entry.term !== term || reply === undefined) return write.failed(lostLeadership());
@@ -248,6 +279,7 @@ export class WritePath {
     for (const [at, entries] of this.awaited) {
       if (at > index) continue;
       this.awaited.delete(at);
+      for (const { onOutcome } of entries) onOutcome?.('unknown');
       for (const { step } of entries) if (step?.type === 'piece') this.onPieceApplied(step, false, undefined);
       for (const write of entries.flatMap(({ writes }) => writes)) {
         write.failed(new DcacheError('OUTCOME_UNKNOWN', 'this node fell behind while the write was in flight'));

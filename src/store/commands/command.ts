@@ -43,7 +43,7 @@ export interface Command<Request extends KvRequest> {
 export interface LoggedCommand<Request extends KvRequest> extends Command<Request> {
   /**
    * The first bytes of the command's log encodings. They are stored on disk, and must never be changed or reassigned.
-   * write-batch.ts uses 7 to 9, 18 and 31.
+   * write-batch.ts uses 7 to 9, 18 and 31 to 34.
    */
   readonly kinds: readonly number[];
   /** Writes the kind, followed by everything needed to decode the request. */

@@ -11,7 +11,7 @@ import { atomicLimit, atomicLimitOf } from '../atomic-limit.js';
 import { checkKey, checkWhole, invalid } from '../request-checks.js';
 import { requestBytes } from '../request-sizes.js';
 import { type KeyRequest, rejected, type Rejection, type SeenKey } from '../requests.js';
-import { isLongScript, isStaged } from '../scripts.js';
+import { isLongScript, isMessage, isStaged } from '../scripts.js';
 import { RECORD_VALUE, recordBytes } from '../segments/record.js';
 import type { RequestOf, StoreKeys, WriteCommand } from './command.js';
 import { costOfRuns, executeAll } from './hash-runs.js';
@@ -44,7 +44,8 @@ export const transaction = {
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
     // The sender of a program has looked at its arguments (redis/exec/program-retries.ts).
-    const most = isLongScript(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
+    const most =
+      isLongScript(request) || isMessage(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
     if (bytes <= most) return;
     const told = `the transaction has ${bytes} bytes, at most ${most} are allowed`;
     throw new DcacheError('VALUE_TOO_LARGE', `${told}; nothing was changed`);

@@ -14,12 +14,14 @@
  * abandons an upload logs a `drop`.
  */
 import type { Rejection, WriteRequest } from '../requests.js';
+import type { BatchWrite } from '../staged/logged-batches.js';
 
 /** The requests that carry a value. */
 export type ValueWrite = Extract<WriteRequest, { type: 'set' | 'append' | 'overwrite' }>;
 
 export type LoggedWrite =
   | WriteRequest
+  | BatchWrite
   | {
       readonly type: 'piece';
       readonly upload: number;
@@ -54,6 +56,10 @@ export function loggedKeyAndValueBytes(write: Exclude<LoggedWrite, WriteRequest>
       return write.write.key.length;
     case 'repack':
       return write.key.length + write.value.length;
+    case 'stage':
+      return write.piece.bytes.length;
+    case 'resolve':
+    case 'step':
     case 'execute':
     case 'drop':
       return 0;

@@ -11,13 +11,15 @@
  * advances the time. A batch includes the leader's memory rules when the store's differ. The format is stored on disk,
  * so any change needs a new format number.
  */
-import { ENTRY_KIND } from '../../base/entry-kind.js';
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
+import { fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { ENTRY_KIND } from '../../base/entry-kind.js';
 import { decodeWrite, encodeWrite, isOfVersion2 } from '../commands/commands.js';
 import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { MemoryRules } from '../reclaim/memory-cap.js';
 import { requestBytes } from '../request-sizes.js';
+import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 
 /** The newest format. It is written only with a clock offset, which needs cluster version 7. */
@@ -31,7 +33,7 @@ const BEFORE_VERSION_2 = 3;
 const OLDEST_FORMAT = 2;
 
 /** The write kinds in addition to those of the commands (commands/). */
-const KIND = { piece: 7, finish: 8, drop: 9, repack: 18, execute: 31 } as const;
+const KIND = { piece: 7, finish: 8, drop: 9, repack: 18, execute: 31, stage: 32, resolve: 33, step: 34 } as const;
 const POLICY = { noeviction: 0, lru: 1, ttl: 2, 'volatile-lru': 4 } as const;
 /** The policy number of `lru` that keeps large values in use, from cluster version 4 on. */
 const LRU_KEEPS_LARGE = 3;
@@ -106,6 +108,9 @@ function loggedBytes(write: LoggedWrite): number {
     case 'execute':
     case 'drop':
     case 'repack':
+    case 'stage':
+    case 'resolve':
+    case 'step':
       return loggedKeyAndValueBytes(write) + WRITE_OVERHEAD_BYTES;
     default:
       return requestBytes(write) + WRITE_OVERHEAD_BYTES;
@@ -119,6 +124,9 @@ function needsFormat4(write: LoggedWrite): boolean {
       return false;
     case 'execute':
     case 'repack':
+    case 'stage':
+    case 'resolve':
+    case 'step':
       return true;
     case 'finish':
       return isOfVersion2(write.write);
@@ -143,6 +151,13 @@ function encodeLogged(writer: ByteWriter, write: LoggedWrite): void {
     case 'repack':
       writer.uint8(KIND.repack).lengthAndBytes(write.key).varint(write.version);
       writer.lengthAndBytes(write.value).uint8(write.isPacked ? 1 : 0);
+      return;
+    case 'stage':
+    case 'resolve':
+    case 'step':
+      writer.uint8(KIND[write.type]).lengthAndBytes(fromLatin1(write.batch));
+      if (write.type === 'stage') writePlannedPiece(writer, write.piece);
+      if (write.type === 'resolve') writer.uint8(Number(write.commits));
       return;
     default:
       encodeWrite(writer, write);
@@ -173,6 +188,13 @@ function decodeLogged(reader: ByteReader): LoggedWrite {
       const key = reader.lengthAndBytes();
       const version = reader.varint();
       return { type: 'repack', key, version, value: reader.lengthAndBytes(), isPacked: reader.uint8() === 1 };
+    }
+    case KIND.stage:
+    case KIND.resolve:
+    case KIND.step: {
+      const [kind, batch] = [reader.uint8(), toLatin1(reader.lengthAndBytes())];
+      if (kind === KIND.stage) return { type: 'stage', batch, piece: readPlannedPiece(reader) };
+      return kind === KIND.step ? { type: 'step', batch } : { type: 'resolve', batch, commits: reader.uint8() === 1 };
     }
     case KIND.execute:
     case KIND.drop:

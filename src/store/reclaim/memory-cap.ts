@@ -116,6 +116,8 @@ export class MemoryCap {
    * releases. `share` sets it.
    */
   isOfNode = false;
+  /** In raft mode, the growth that staged batches have been admitted for. Other writes cannot take it. */
+  reservedBytes = 0;
   private readonly store: PartitionStore;
   private limit = Infinity;
   private ownPolicy: EvictionPolicy = 'noeviction';
@@ -161,7 +163,7 @@ export class MemoryCap {
   /** The bytes that live records may fill. Writes beyond this evict or are refused. */
   get liveLimitBytes(): number {
     const budget = this.segmentBudget(this.limit);
-    return Math.max(0, Math.floor((budget - 3 * this.moveReserve(budget)) * MAX_LIVE_SHARE));
+    return Math.max(0, Math.floor((budget - 3 * this.moveReserve(budget)) * MAX_LIVE_SHARE) - this.reservedBytes);
   }
 
   /** Bytes by which the writes of consumers may exceed `liveLimitBytes`. Replicas decide by it, so it is a part of the log format. */

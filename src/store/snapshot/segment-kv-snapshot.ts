@@ -4,22 +4,27 @@
  *
  *   snapshot := frame*          frame := length(4 bytes, little-endian) bytes
  *   first    := format(1 byte) founded(1 byte) seedLow(varint) seedHigh(varint) lastVersion(varint) count(varint) upload*
- *               clockOffsetMs(varint, only in format 3)
+ *               clockOffsetMs(varint, from format 3 on) (count(varint) batch*, only in format 4)
+ *   batch    := id(length, bytes) position count(varint)        its pieces follow the first frame, one in each
  *   upload   := number(varint) refused(1 byte, 0: no) (key version(varint) fragments(varint) bytes(varint) taken(varint) | message)
  *             | number(varint) 255(1 byte) size(varint) bytes          an encoded write, from cluster version 9 on
  */
 import { ByteReader, MalformedBytes } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
+import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { type HashSeed, SipKeyHash } from '../index/key-hash.js';
+import { bufferForWrite, type UploadState } from '../log/uploads.js';
 import type { Rejection } from '../requests.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import { SnapshotLoader, type StoreSnapshot as SegmentSnapshot } from './snapshot.js';
+import { LoggedBatch } from '../staged/logged-batches.js';
 import type { StoreRestore, StoreSnapshot } from '../store.js';
-import { bufferForWrite, type UploadState } from '../log/uploads.js';
+import { SnapshotLoader, type StoreSnapshot as SegmentSnapshot } from './snapshot.js';
 
 const FORMAT = 2;
 /** The format for a store with a clock offset, which needs cluster version 7. Other stores do not use it. */
 const FORMAT_WITH_OFFSET = 3;
+/** The format for a store with staged batches, which need cluster version 10. */
+const FORMAT_WITH_BATCHES = 4;
 const LENGTH_BYTES = 4;
 const ENCODED_WRITE = 255;
 /** The refusal codes. Their indexes are stored on disk, so the list may only be appended to. */
@@ -50,20 +55,24 @@ export interface KvState {
   readonly clockOffsetMs: number;
   /** The large values that are being uploaded. */
   readonly uploads: readonly UploadState[];
+  readonly batches: Map<string, LoggedBatch>;
 }
 
 export class SegmentKvSnapshot implements StoreSnapshot {
   private readonly first: Uint8Array;
+  private readonly staged: Uint8Array[];
   private readonly segments: SegmentSnapshot;
 
   /** Takes ownership of `segments`, which this snapshot releases. */
   constructor(state: KvState, segments: SegmentSnapshot) {
     this.first = encodeState(state);
+    this.staged = [...state.batches.values()].flatMap(({ pieces }) => [...pieces.values()]);
     this.segments = segments;
   }
 
   *pieces(): Iterable<Uint8Array> {
     yield withLengths([this.first]);
+    for (const piece of this.staged) yield withLengths([piece]);
     let frames: Uint8Array[] = [];
     let bytes = 0;
     for (const frame of this.segments.frames()) {
@@ -90,9 +99,16 @@ export interface RestoreDeps {
   replace(state: KvState, store: SegmentStore): void;
 }
 
+interface UnreadBatch {
+  readonly batch: LoggedBatch;
+  readonly pieceCount: number;
+}
+
 export class SegmentKvRestore implements StoreRestore {
   private readonly deps: RestoreDeps;
   private readonly frames = new FrameReader((frame) => this.onFrame(frame));
+  /** The batches whose pieces come next. */
+  private readonly unread: UnreadBatch[] = [];
   private begun: { readonly state: KvState; readonly store: SegmentStore; readonly loader: SnapshotLoader } | undefined;
 
   constructor(deps: RestoreDeps) {
@@ -114,11 +130,17 @@ export class SegmentKvRestore implements StoreRestore {
   }
 
   private onFrame(frame: Uint8Array): void {
+    const [unread] = this.unread;
+    if (unread !== undefined) {
+      unread.batch.add(frame);
+      if (unread.batch.pieces.size >= unread.pieceCount) this.unread.shift();
+      return;
+    }
     if (this.begun !== undefined) {
       this.begun.loader.accept(frame);
       return;
     }
-    const state = decodeState(frame);
+    const state = decodeState(frame, this.unread);
     const store = this.deps.newStore(state.seed);
     this.begun = { state, store, loader: new SnapshotLoader(store) };
   }
@@ -188,8 +210,9 @@ function withLengths(frames: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads }: KvState): Uint8Array {
-  const writer = new ByteWriter().uint8(clockOffsetMs > 0 ? FORMAT_WITH_OFFSET : FORMAT).uint8(founded ? 1 : 0);
+function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads, batches }: KvState): Uint8Array {
+  const format = batches.size > 0 ? FORMAT_WITH_BATCHES : clockOffsetMs > 0 ? FORMAT_WITH_OFFSET : FORMAT;
+  const writer = new ByteWriter().uint8(format).uint8(founded ? 1 : 0);
   writer.varint(seed.low >>> 0).varint(seed.high >>> 0).varint(lastVersion).varint(uploads.length); // prettier-ignore
   for (const state of uploads) {
     writer.varint(state.upload);
@@ -207,7 +230,10 @@ function encodeState({ seed, founded, lastVersion, clockOffsetMs, uploads }: KvS
       writer.uint8(0).lengthAndBytes(key).varint(version).varint(count).varint(valueBytes).varint(fragmentBytes);
     }
   }
-  if (clockOffsetMs > 0) writer.varint(clockOffsetMs);
+  if (format >= FORMAT_WITH_OFFSET) writer.varint(clockOffsetMs);
+  if (format === FORMAT_WITH_BATCHES) writer.varint(batches.size);
+  for (const [id, batch] of batches)
+    batch.writePosition(writer.lengthAndBytes(fromLatin1(id))).varint(batch.pieces.size);
   return writer.finishView();
 }
 
@@ -245,19 +271,26 @@ function decodeUploads(reader: ByteReader, seed: HashSeed): UploadState[] {
   return uploads;
 }
 
-function decodeState(frame: Uint8Array): KvState {
+/** @param unread Receives the batches, which have no pieces yet. */
+function decodeState(frame: Uint8Array, unread: UnreadBatch[]): KvState {
   const reader = new ByteReader(frame);
   const format = reader.uint8();
-  if (format !== FORMAT && format !== FORMAT_WITH_OFFSET) {
+  if (format < FORMAT || format > FORMAT_WITH_BATCHES) {
     throw new MalformedBytes(
-      `store snapshot of format ${format}, this version reads ${FORMAT} and ${FORMAT_WITH_OFFSET}`,
+      `store snapshot of format ${format}, this version reads ${FORMAT} to ${FORMAT_WITH_BATCHES}`,
     );
   }
   const founded = reader.uint8() === 1;
   const seed = { low: reader.varint() | 0, high: reader.varint() | 0 };
   const lastVersion = reader.varint();
   const uploads = decodeUploads(reader, seed);
-  const clockOffsetMs = format === FORMAT_WITH_OFFSET ? reader.varint() : 0;
+  const clockOffsetMs = format >= FORMAT_WITH_OFFSET ? reader.varint() : 0;
+  const batches = new Map<string, LoggedBatch>();
+  for (let left = format === FORMAT_WITH_BATCHES ? reader.varint() : 0; left > 0; left--) {
+    const [id, batch] = [toLatin1(reader.lengthAndBytes()), new LoggedBatch().readPosition(reader)];
+    batches.set(id, batch);
+    unread.push({ batch, pieceCount: reader.varint() });
+  }
   reader.end();
-  return { seed, founded, lastVersion, clockOffsetMs, uploads };
+  return { seed, founded, lastVersion, clockOffsetMs, uploads, batches };
 }

@@ -101,6 +101,11 @@ export class KeyEventBuffer {
     }
   }
 
+  /** Reports the events of a staged batch. */
+  onEvents(events: readonly KeyEvent[]): void {
+    for (const event of events) this.note(event);
+  }
+
   /** Records that the events since the last call are in the log up to `index`. */
   onLogged(index: number): void {
     if (this.isLogged) this.forgetKeys();

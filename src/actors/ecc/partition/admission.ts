@@ -64,12 +64,16 @@ export class Admission {
     nowMs: number,
     askedAtMs = sinceMs,
     extraBytes = 0,
+    knownCost?: WriteCost,
   ): 'now' | WriteCost | DcacheError {
     const { primary } = this.deps;
     const { memory } = primary;
     if (memory.allowanceBytes === Infinity && memory.pressure === 'none') return 'now';
     if (memory.pressure === 'none') this.reserveUsedBytes = 0;
-    const own = this.afterReserve(request, costOfWrite(primary.store, request, wallMs));
+    // Nothing is evicted for a batch that can never fit.
+    if (knownCost?.totalBytes !== undefined && knownCost.totalBytes > this.deps.largestWriteBytes())
+      return this.refuse(knownCost.totalBytes, 'which is more than the limit allows for one transaction', 'write less');
+    const own = this.afterReserve(request, knownCost ?? costOfWrite(primary.store, request, wallMs));
     const cost = own.bytes === 0 || extraBytes === 0 ? own : { ...own, bytes: own.bytes + extraBytes };
     const { bytes } = cost;
     if (this.hasSpaceFor(cost)) return 'now';

@@ -11,9 +11,10 @@ import {
   type BuiltKeys,
   isLongScript,
   isScripted,
+  isStaged,
   KeyNeeded,
-  noScripts,
   type LongScript,
+  noScripts,
   type ScriptAnswer,
   type ScriptedTransaction,
 } from '../../../store/scripts.js';
@@ -78,7 +79,8 @@ export class PartitionScripts {
   tryCoordinate(pending: PendingRequest, request: ScriptedTransaction): boolean {
     const { key, requests, script } = request;
     const isLikely = script.readsOnly || requests.length > FEW_KEYS || this.coordinator.hasQueueFor(key);
-    if (requests.length === 1 || !isLikely || requests.every((part) => this.isOwn(part.key))) return false;
+    const isTriedHere = requests.length === 1 || !isLikely || requests.every((part) => this.isOwn(part.key));
+    if (isTriedHere && !isStaged(request)) return false;
     this.coordinator.submit(pending, request);
     return true;
   }

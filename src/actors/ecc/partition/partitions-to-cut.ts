@@ -1,6 +1,6 @@
 /** Presents the partitions of which this node is primary to a capture (data/capture.ts). */
 import { LIMITS } from '../../../base/limits.js';
-import { interrupted, type PartitionToCut } from '../../data/capture.js';
+import { batchInProgress, interrupted, type PartitionToCut } from '../../data/capture.js';
 import type { LocalGroup } from '../local-group.js';
 import type { PartitionRoutes } from '../transactions/transaction-deps.js';
 
@@ -21,6 +21,7 @@ export function partitionsToCut(group: LocalGroup, { k, routes, guarded }: Parti
         throw interrupted(`group ${group.id} has a failover or a handover`);
     };
     checkRole();
+    if (service.primary.notes.batchBytes > 0) throw batchInProgress();
     return {
       number,
       settled: () => {

@@ -5,6 +5,7 @@
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
 import { costOfPatches, patchRefusal } from '../../../store/commands/patch-cost.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../store/requests.js';
 import type { ScanRequest } from '../../../store/scan/scan-page.js';
@@ -12,6 +13,7 @@ import { isMessage, isScripted, type ScriptedTransaction } from '../../../store/
 import type { WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { BatchReads } from '../transactions/batch-reads.js';
 import { Coordinator } from '../transactions/coordinator.js';
 import { Participant } from '../transactions/participant.js';
 import { PartitionLocks } from '../transactions/partition-locks.js';
@@ -51,9 +53,13 @@ export class SlowPath {
     this.service = service;
     const locks = (this.locks = new PartitionLocks(deps, this));
     const resolver = (this.resolver = new Resolver(deps, service, locks));
-    const coordinator = new Coordinator(deps, service, resolver);
+    const batchReads = new BatchReads({ partition: deps, service, steps: this, locks });
+    const coordinator = new Coordinator(deps, service, resolver, batchReads);
     const { isRunning } = coordinator;
-    this.participant = new Participant({ partition: deps, service, steps: this, locks, resolver, isRunning });
+    this.participant = new Participant(
+      { partition: deps, service, steps: this, locks, resolver, isRunning },
+      batchReads,
+    );
     this.flushes = new PartitionFlush(deps, service, locks);
     this.scripts = new PartitionScripts(deps, service, this, coordinator);
     const attemptLater = (pending: PendingRequest): void => scheduler.nextIteration(() => this.attempt(pending));
@@ -103,6 +109,7 @@ export class SlowPath {
     if (!this.upkeep.mayChange) return;
     this.uploads.dropSettled();
     this.resolver.step();
+    this.participant.step();
   }
 
   end(): void {
@@ -231,7 +238,7 @@ export class SlowPath {
   }
 
   /** Returns whether there is memory for the write now. If not, the request is parked or has been refused. */
-  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes = 0): boolean {
+  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes = 0, cost?: WriteCost): boolean {
     // The store cannot refuse the writes of a cross-partition transaction later.
     const refusal =
       write.type === 'transaction' ? patchRefusal(costOfPatches(this.deps.primary.store, write.requests)) : undefined;
@@ -249,6 +256,7 @@ export class SlowPath {
       monotonicMs,
       askedAtMs,
       extraBytes,
+      cost,
     );
     if (verdict instanceof DcacheError) pending.failed(verdict);
     else if (verdict !== 'now') {
@@ -256,6 +264,15 @@ export class SlowPath {
       this.waitForSpace(pending, verdict);
     }
     return verdict === 'now';
+  }
+
+  isMemoryExpected(bytes: number, sinceMs: number): boolean {
+    return this.admission.waitsOn(
+      { bytes, grows: false },
+      sinceMs,
+      LIMITS.defaultRequestTimeoutMs,
+      this.deps.scheduler.nowMs(),
+    );
   }
 
   /** Whether a time-sliced script is in progress, for which the commands on its keys must wait. */

@@ -3,9 +3,11 @@
  * the programs have all they need, and then commits in two phases (docs/internals/transactions.md).
  */
 import { assert } from '../../../base/assert.js';
+import type { ByteReader } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { Prng } from '../../../base/prng.js';
+import { NO_EFFECTS } from '../../../store/log/effects.js';
 import { CLOCK_TOLERANCE_MS } from '../../../store/log/log-clock.js';
 import type { RemoteKeys } from '../../../store/overlay/overlay-key.js';
 import { requestBytes } from '../../../store/request-sizes.js';
@@ -16,23 +18,17 @@ import {
   type ScriptedTransaction,
   type ScriptEngine,
 } from '../../../store/scripts.js';
+import { FetchedKeys, tooLarge } from '../../data/fetched-keys.js';
+import { readSnapshot } from '../../data/key-snapshots.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
+import { Conflict } from '../../staged/key-source.js';
 import { replyForCoordinator, snapshotForCoordinator, writeForOwner } from './clock-skew.js';
-import { FetchedKeys } from './fetched-keys.js';
-import { readSnapshot } from './key-snapshots.js';
-import {
-  type LockMode,
-  type Message,
-  NO_EFFECTS,
-  NO_TOKEN,
-  requestWith,
-  type Response,
-  type Token,
-} from './messages.js';
-import { exchange, type PartitionRoutes, tooLarge } from './transaction-deps.js';
+import { type LockMode, type Message, NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
+import { exchange, type PartitionRoutes } from './transaction-deps.js';
 
-/** Signals that the attempt has lost a lock or seen a key change. It has had no effect. */
-export class Conflict extends Error {}
+/** Beyond these, a program that can be staged gives up, because each of its runs blocks the node. */
+const MAX_UNSTAGED_KEYS = 2_048;
+const MAX_UNSTAGED_RUNS = 16;
 
 export interface AttemptDeps {
   readonly id: string;
@@ -42,6 +38,8 @@ export interface AttemptDeps {
   /** Makes random choices the same in each run of the programs. */
   readonly seed: number;
   readonly lockTimeoutMs: number;
+  /** Whether the sender of a program that is refused as too large sends it again as a staged batch. */
+  readonly mayEscalate: boolean;
   readonly routes: PartitionRoutes;
   readonly engine: ScriptEngine;
   readonly scheduler: Scheduler;
@@ -51,7 +49,7 @@ export interface AttemptDeps {
 }
 
 /** One partition's part in the attempt. */
-interface Part {
+export interface Part {
   /** The key by which its messages are routed. */
   readonly key: Uint8Array;
   token: Token;
@@ -69,14 +67,14 @@ interface Run {
   readonly writes: readonly KeyRequest[];
 }
 
-export class Attempt {
-  private readonly deps: AttemptDeps;
+export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
+  protected readonly deps: Deps;
   private readonly keys = new FetchedKeys();
-  private readonly parts = new Map<number, Part>();
-  private readonly home: Part;
+  protected readonly parts = new Map<number, Part>();
+  protected readonly home: Part;
   private fetchedBytes = 0;
 
-  constructor(deps: AttemptDeps) {
+  constructor(deps: Deps) {
     this.deps = deps;
     this.home = this.partOf(deps.homeKey);
   }
@@ -89,14 +87,16 @@ export class Attempt {
   async execute(requests: readonly ScriptedTransaction[]): Promise<readonly ScriptAnswer[]> {
     const { keys, deps } = this;
     for (const request of requests) for (const { key } of request.requests) keys.want(key);
-    await this.fetch();
+    await this.fetchMisses();
     const nowMs = deps.wallMs();
     const long = requests.find(isLongScript);
     let run: Run;
+    let runs = 0;
     do {
+      if (deps.mayEscalate && ++runs > MAX_UNSTAGED_RUNS + requests.length) throw tooLarge('read');
       keys.areGuessesRight = true;
       run = long === undefined ? this.run(requests, nowMs) : await this.runLong(long, nowMs);
-      if (keys.hasMisses) await this.fetch();
+      if (keys.hasMisses) await this.fetchMisses();
     } while (!(await this.isValid()));
     const mayUseReserve = run.answers.every((answer) => answer.mayUseReserve);
     for (const write of run.writes) {
@@ -147,6 +147,14 @@ export class Attempt {
     );
   }
 
+  areTogether(a: Uint8Array, b: Uint8Array): boolean {
+    return this.deps.routes.numberOf(a) === this.deps.routes.numberOf(b);
+  }
+
+  skewOf(key: Uint8Array): number {
+    return this.parts.get(this.deps.routes.numberOf(key))?.skewMs ?? 0;
+  }
+
   /** Returns whether the last run stands. Before another, other requests are served, even if all partitions are local. */
   private async isValid(): Promise<boolean> {
     if (this.keys.areGuessesRight) return true;
@@ -154,7 +162,7 @@ export class Attempt {
     return false;
   }
 
-  private async pause(): Promise<void> {
+  protected async pause(): Promise<void> {
     await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
     if (!this.deps.isWanted()) throw new Conflict();
   }
@@ -183,26 +191,21 @@ export class Attempt {
   }
 
   private remoteKeys(): RemoteKeys {
-    const { routes, seed } = this.deps;
-    const prng = new Prng(seed);
+    const prng = new Prng(this.deps.seed);
     return {
       random: () => prng.uint32() / 2 ** 32,
       isGuessing: () => this.keys.hasMisses,
-      areTogether: (a, b) => routes.numberOf(a) === routes.numberOf(b),
-      skewOf: (key) => this.parts.get(routes.numberOf(key))?.skewMs ?? 0,
+      areTogether: (a, b) => this.areTogether(a, b),
+      skewOf: (key) => this.skewOf(key),
       takersOf: (key) => this.keys.want(key)?.snapshot.takers ?? 0,
     };
   }
 
   /** Locks and reads what the programs have asked for. The home partition is locked first, where contenders queue. */
-  private async fetch(): Promise<void> {
+  private async fetchMisses(): Promise<void> {
     const { home, keys } = this;
-    if (keys.size > LIMITS.maxCrossPartitionKeys) throw tooLarge('read');
-    const readsOf = new Map<Part, KeyRequest[]>();
-    for (const read of keys.takeReads()) {
-      const part = this.partOf(read.key);
-      if (readsOf.get(part)?.push(read) === undefined) readsOf.set(part, [read]);
-    }
+    if (keys.size > (this.deps.mayEscalate ? MAX_UNSTAGED_KEYS : LIMITS.maxCrossPartitionKeys)) throw tooLarge('read');
+    const readsOf = this.byPart(keys.takeReads());
     if (home.token === NO_TOKEN && this.deps.mode !== 'mark') {
       await this.lock(home, readsOf.get(home) ?? []);
       readsOf.delete(home);
@@ -211,16 +214,32 @@ export class Attempt {
     if (this.fetchedBytes > LIMITS.maxCrossPartitionBytes) throw tooLarge('read');
   }
 
-  private async lock(part: Part, reads: readonly KeyRequest[]): Promise<void> {
+  protected byPart<Read extends KeyRequest>(reads: readonly Read[]): Map<Part, Read[]> {
+    const readsOf = new Map<Part, Read[]>();
+    for (const read of reads) {
+      const part = this.partOf(read.key);
+      if (readsOf.get(part)?.push(read) === undefined) readsOf.set(part, [read]);
+    }
+    return readsOf;
+  }
+
+  /** Sends a lock message, and returns the answers to its reads. */
+  protected async requestLocks(part: Part, reads: readonly KeyRequest[], horizonMs?: number): Promise<ByteReader> {
     const { id, mode, ageMs, homeKey, wallMs } = this.deps;
     const sentAtMs = wallMs();
     part.isOpen = true;
-    const { token, body } = await this.ask(part, { type: 'lock', id, token: part.token, mode, ageMs, homeKey }, reads);
-    this.fetchedBytes += body.remaining;
+    const message = { type: 'lock', id, token: part.token, mode, ageMs, homeKey } as const;
+    const { token, body } = await this.ask(part, horizonMs === undefined ? message : { ...message, horizonMs }, reads);
     const ownerMs = body.varint();
     const skewMs = ownerMs - Math.min(Math.max(ownerMs, sentAtMs), wallMs());
     if (part.token === NO_TOKEN && Math.abs(skewMs) > CLOCK_TOLERANCE_MS) part.skewMs = skewMs;
     part.token = token;
+    return body;
+  }
+
+  private async lock(part: Part, reads: readonly KeyRequest[]): Promise<void> {
+    const body = await this.requestLocks(part, reads);
+    this.fetchedBytes += body.remaining;
     for (const read of reads) {
       if (read.type === 'get') {
         this.keys.onReply(read, replyForCoordinator(read, body.lengthAndBytes(), part.skewMs));
@@ -232,12 +251,11 @@ export class Attempt {
   }
 
   /** @throws Conflict or DcacheError unless the partition agrees. */
-  private async ask({ key }: Part, message: Message, reads?: readonly KeyRequest[]): Promise<Response> {
+  protected async ask({ key }: Part, message: Message, reads?: readonly KeyRequest[]): Promise<Response> {
     const { routes, lockTimeoutMs } = this.deps;
     const request = requestWith(message, reads?.[0]?.key ?? key, reads);
     assert(request.requests.length > 0, 'a message names a key');
-    if (requestBytes(request) > LIMITS.maxTransactionBytes || request.requests.length > LIMITS.maxTransactionRequests)
-      throw tooLarge(reads === undefined ? 'write' : 'read');
+    this.checkSize(request);
     // A write may have to wait for memory.
     const timeoutMs = request.script.readsOnly ? lockTimeoutMs : LIMITS.defaultRequestTimeoutMs;
     const response = await exchange(routes, request, timeoutMs);
@@ -246,7 +264,12 @@ export class Attempt {
     return response;
   }
 
-  private partOf(key: Uint8Array): Part {
+  protected checkSize(request: ScriptedTransaction): void {
+    if (requestBytes(request) > LIMITS.maxTransactionBytes || request.requests.length > LIMITS.maxTransactionRequests)
+      throw tooLarge(request.script.readsOnly ? 'read' : 'write');
+  }
+
+  protected partOf(key: Uint8Array): Part {
     const number = this.deps.routes.numberOf(key);
     let part = this.parts.get(number);
     if (part === undefined) {
@@ -257,11 +280,11 @@ export class Attempt {
   }
 }
 
-function isWritten({ writes, events }: Part): boolean {
+export function isWritten({ writes, events }: Part): boolean {
   return writes.length + events.length > 0;
 }
 
 /** Rejects only when no message is in flight any more, so that an abort cannot overtake one. */
-async function settleAll(exchanges: readonly Promise<void>[]): Promise<void> {
+export async function settleAll(exchanges: readonly Promise<void>[]): Promise<void> {
   for (const result of await Promise.allSettled(exchanges)) if (result.status === 'rejected') throw result.reason;
 }

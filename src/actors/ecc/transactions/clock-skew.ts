@@ -3,9 +3,10 @@
  * (I43 e). `skewMs` is how far the owner's clock is ahead of the coordinator's.
  */
 import { encodeFields, type Field, fieldsIn } from '../../../store/hashes/fields.js';
-import { encodeNamedFields, namedFieldsIn } from '../../../store/hashes/hash-answers.js';
+import { encodeNamedFields, namedFieldsIn, pageIn, pageOf } from '../../../store/hashes/hash-answers.js';
 import type { GetRequest, KeyRequest } from '../../../store/requests.js';
-import type { KeySnapshot } from './key-snapshots.js';
+import type { StoredKey } from '../../../store/staged/plan-batch.js';
+import type { KeySnapshot } from '../../data/key-snapshots.js';
 
 export function writeForOwner(write: KeyRequest, skewMs: number): KeyRequest {
   if (skewMs === 0) return write;
@@ -13,6 +14,16 @@ export function writeForOwner(write: KeyRequest, skewMs: number): KeyRequest {
     return { ...write, change: { ...write.change, fields: write.change.fields.map((field) => shift(field, skewMs)) } };
   if (!('lifetime' in write) || write.lifetime.type !== 'until') return write;
   return { ...write, lifetime: { type: 'until', atMs: Math.max(1, write.lifetime.atMs + skewMs) } };
+}
+
+export function storedForOwner(stored: StoredKey | undefined, skewMs: number): StoredKey | undefined {
+  if (skewMs === 0 || stored === undefined) return stored;
+  const { expiresAtMs, recreate } = stored;
+  return {
+    ...stored,
+    expiresAtMs: expiresAtMs === null ? null : expiresAtMs + skewMs,
+    recreate: recreate && (() => recreate().map((write) => writeForOwner(write, skewMs))),
+  };
 }
 
 export function snapshotForCoordinator(snapshot: KeySnapshot, skewMs: number): KeySnapshot {
@@ -29,6 +40,10 @@ export function replyForCoordinator({ hash }: GetRequest, reply: Uint8Array, ske
   if (skewMs === 0) return reply;
   if (hash?.type === 'fields')
     return encodeNamedFields(namedFieldsIn(reply, hash.names).map((field) => field && shift(field, -skewMs)));
+  if (hash?.type === 'page') {
+    const { next, fields } = pageIn(reply);
+    return pageOf(next, encodeFields(fields.map((field) => shift(field, -skewMs))));
+  }
   return hash?.type === 'all' || hash?.type === 'some' ? shiftAll(reply, -skewMs) : reply;
 }
 

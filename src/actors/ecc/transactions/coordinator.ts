@@ -6,11 +6,15 @@ import { toLatin1 } from '../../../base/bytes.js';
 import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
-import { isLongScript, noScripts, type ScriptedTransaction } from '../../../store/scripts.js';
+import { isLongScript, isStaged, noScripts, type ScriptedTransaction } from '../../../store/scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
+import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
-import { Attempt, Conflict } from './attempt.js';
+import { Attempt, type AttemptDeps } from './attempt.js';
+import type { BatchReads } from './batch-reads.js';
 import type { Resolver } from './resolver.js';
+import { StagedAttempt } from './staged-attempt.js';
 
 interface Queued {
   readonly pending: PendingRequest;
@@ -26,6 +30,8 @@ const MOST_BYTES = LIMITS.maxTransactionBytes;
 const FIRST_LOCK_TIMEOUT_MS = 1_000;
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
 const MOST_ATTEMPTS = 16;
+/** Staged batches have slots of their own, because they take long and may hold much memory. */
+const MAX_STAGED_ATTEMPTS = 4;
 const BACKOFF_MS = 20;
 /** The failures of a message after which another attempt may succeed. */
 const TRANSIENT: readonly ErrorCode[] = [
@@ -37,20 +43,28 @@ const TRANSIENT: readonly ErrorCode[] = [
 ];
 
 /** `separate` means that the programs must run one by one, because one of them may have caused a refusal. */
-type Next = 'done' | 'conflict' | 'unavailable' | 'separate';
+type Next = 'done' | 'conflict' | 'unavailable' | 'locked' | 'separate';
+
+/** The programs of one kind, which do not wait for those of the other. */
+interface Lane {
+  /** The waiting programs by first key in Latin-1. A key is listed while an attempt for it runs. */
+  readonly queues: Map<string, Queued[]>;
+  freeSlots: number;
+  readonly waitingForSlot: (() => void)[];
+}
 
 export class Coordinator {
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
   private readonly resolver: Resolver;
-  /** The waiting programs by first key in Latin-1. A key is listed while an attempt for it runs. */
-  private readonly queues = new Map<string, Queued[]>();
+  private readonly local: BatchReads;
+  private readonly small: Lane = { queues: new Map(), freeSlots: MOST_ATTEMPTS, waitingForSlot: [] };
+  private readonly staged: Lane = { queues: new Map(), freeSlots: MAX_STAGED_ATTEMPTS, waitingForSlot: [] };
   private readonly running = new Set<string>();
   private lastSerial = 0;
-  private freeSlots = MOST_ATTEMPTS;
-  private readonly waitingForSlot: (() => void)[] = [];
 
-  constructor(deps: PartitionServiceDeps, service: Serving, resolver: Resolver) {
+  constructor(deps: PartitionServiceDeps, service: Serving, resolver: Resolver, local: BatchReads) {
+    this.local = local;
     this.deps = deps;
     this.service = service;
     this.resolver = resolver;
@@ -59,37 +73,47 @@ export class Coordinator {
   readonly isRunning = (id: string): boolean => this.running.has(id);
 
   hasQueueFor(key: Uint8Array): boolean {
-    return this.queues.size > 0 && this.queues.has(toLatin1(key));
+    return this.small.queues.size > 0 && this.small.queues.has(toLatin1(key));
   }
 
   submit(pending: PendingRequest, request: ScriptedTransaction): void {
     const queued = { pending, request, ageMs: this.wallMs() };
     const name = toLatin1(request.key);
-    if (request.script.readsOnly) void this.complete([queued]);
-    else if (this.queues.get(name)?.push(queued) === undefined) void this.serve(name, [queued]);
+    const lane = isStaged(request) ? this.staged : this.small;
+    if (request.script.readsOnly && lane === this.small) void this.complete(lane, [queued]);
+    else if (lane.queues.get(name)?.push(queued) === undefined) void this.serve(lane, name, [queued]);
   }
 
   private readonly wallMs = (): number => Math.floor(this.deps.transactions.wallMs());
 
-  private async serve(name: string, queue: Queued[]): Promise<void> {
-    this.queues.set(name, queue);
-    while (queue.length > 0) await this.complete(queue.splice(0, sharingCount(queue)));
-    this.queues.delete(name);
+  private async serve(lane: Lane, name: string, queue: Queued[]): Promise<void> {
+    lane.queues.set(name, queue);
+    while (queue.length > 0) await this.complete(lane, queue.splice(0, sharingCount(queue)));
+    lane.queues.delete(name);
   }
 
-  /** Settles the requests, or returns them to the router. Never rejects. */
-  private async complete(all: readonly Queued[]): Promise<void> {
+  /**
+   * Settles the requests, or returns them to the router. Never rejects.
+   * @param waiting The requests that have left the queue with them.
+   */
+  private async complete(lane: Lane, all: readonly Queued[], waiting = all): Promise<void> {
     const { scheduler, transactions } = this.deps;
+    let failedMs: number | undefined;
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && all[0]?.request.script.readsOnly !== true) await transactions.gate.untilOpen();
-      if (this.freeSlots-- <= 0) await new Promise<void>((resolve) => this.waitingForSlot.push(resolve));
+      if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
       const batch = all.filter(({ pending }) => !pending.settled);
-      const next = await this.attempt(batch, tries);
-      this.freeSlots++;
-      this.waitingForSlot.shift()?.();
-      if (next === 'separate') for (const queued of batch) await this.complete([queued]);
+      const startMs = scheduler.nowMs();
+      const next = await this.attempt(batch, tries, copyHorizonMs(failedMs));
+      failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
+      lane.freeSlots++;
+      lane.waitingForSlot.shift()?.();
+      if (next === 'separate') for (const queued of batch) await this.complete(lane, [queued], waiting);
       if (next === 'separate' || next === 'done') return;
-      transactions.metrics.counter('transactionAborts', { reason: next }).add();
+      if (next === 'locked') {
+        const behind = all[0] && lane.queues.get(toLatin1(all[0].request.key));
+        for (const { pending } of waiting.concat(behind ?? [])) pending.onLockWait(scheduler.nowMs());
+      } else transactions.metrics.counter('transactionAborts', { reason: next }).add();
       await new Promise<void>((resolve) => {
         if (next === 'conflict') scheduler.nextIteration(resolve);
         else scheduler.after(BACKOFF_MS, resolve);
@@ -97,7 +121,7 @@ export class Coordinator {
     }
   }
 
-  private async attempt(batch: readonly Queued[], tries: number): Promise<Next> {
+  private async attempt(batch: readonly Queued[], tries: number, horizonMs: number): Promise<Next> {
     const { scripts: engine, scheduler, logger, transactions } = this.deps;
     const { partition, epoch, routes, gate, metrics } = transactions;
     const [first] = batch;
@@ -107,7 +131,7 @@ export class Coordinator {
     const { ageMs, request } = first;
     const id = `${partition}.${epoch}.${++this.lastSerial}`;
     const isWanted = (): boolean => !this.service.hasEnded && batch.every(({ pending }) => !pending.settled);
-    const attempt = new Attempt({
+    const deps: AttemptDeps = {
       id,
       ageMs,
       mode: request.script.readsOnly ? (tries === 0 ? 'mark' : 'read') : 'write',
@@ -119,7 +143,9 @@ export class Coordinator {
       scheduler,
       wallMs: this.wallMs,
       isWanted,
-    });
+      mayEscalate: this.deps.features().stagedBatches && !isLongScript(request),
+    };
+    const attempt = isStaged(request) ? this.stagedAttempt(deps, horizonMs) : new Attempt(deps);
     let mayBeCommitted = false;
     let hasPassedGate = false;
     this.running.add(id);
@@ -153,6 +179,7 @@ export class Coordinator {
       mayBeCommitted = false;
       for (const { pending } of batch) pending.mayHaveApplied = false;
       if (failure === undefined) return 'conflict';
+      if (failure.code === 'KEY_LOCKED') return 'locked';
       if (TRANSIENT.includes(failure.code)) return 'unavailable';
       return batch.length > 1 ? 'separate' : failAll(batch, failure);
     } finally {
@@ -160,6 +187,18 @@ export class Coordinator {
       if (hasPassedGate) gate.passed--;
       if (!mayBeCommitted) void attempt.abort();
     }
+  }
+
+  private stagedAttempt(deps: AttemptDeps, horizonMs: number): Attempt {
+    return new StagedAttempt({
+      ...deps,
+      mode: deps.mode === 'mark' ? 'read' : deps.mode,
+      lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
+      local: this.local,
+      sizes: this.deps.pieceSizes ?? PIECE_SIZES,
+      gate: this.deps.transactions.gate,
+      horizonMs,
+    });
   }
 }
 
@@ -173,7 +212,7 @@ function sharingCount(queue: readonly Queued[]): number {
   let [count, bytes] = [0, 0];
   for (const { pending, request } of queue) {
     bytes += pending.bytes;
-    if (count === MOST_REQUESTS || bytes > MOST_BYTES || isLongScript(request)) break;
+    if (count === MOST_REQUESTS || bytes > MOST_BYTES || isLongScript(request) || isStaged(request)) break;
     count++;
   }
   return Math.max(1, count);

@@ -5,6 +5,8 @@
  */
 import { toLatin1 } from '../../../base/bytes.js';
 import type { SeenKey } from '../../../store/requests.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import type { BatchGrant } from './batch-grant.js';
 import type { LockMode } from './messages.js';
 import type { Intent } from './records.js';
 
@@ -26,6 +28,8 @@ export interface Grant extends Contender {
   readonly homeKey: Uint8Array;
   /** The keys by their names in Latin-1, as they were when granted. */
   readonly keys: Map<string, GrantedKey>;
+  /** Set for a staged batch, which has its keys there. */
+  readonly batch: BatchGrant | undefined;
   /** Set once the transaction is prepared. Only its outcome then ends the grant. */
   intent: Intent | undefined;
   /** When to ask the home partition whether the attempt still runs, on the monotonic clock. */
@@ -36,7 +40,7 @@ export interface Grant extends Contender {
 export interface Waiter {
   /** 0 for a request within one partition, which goes first because it takes no locks. */
   readonly ageMs: number;
-  readonly request: { readonly settled: boolean };
+  readonly request: Pick<PendingRequest, 'settled' | 'onLockWait'>;
   readonly resume: () => void;
 }
 
@@ -50,17 +54,30 @@ export class LockTable {
   /** The serial of the newest grant. */
   lastSerial = 0;
   private readonly holders = new Map<string, Grant>();
+  private batches: readonly Grant[] = [];
   private released: Waiter[] = [];
   private isWaking = false;
 
   get isEmpty(): boolean {
-    return this.holders.size === 0;
+    return this.holders.size + this.batches.length === 0;
   }
 
-  open({ id, ageMs, mode, homeKey }: Pick<Grant, 'id' | 'ageMs' | 'mode' | 'homeKey'>): Grant {
+  open({ id, ageMs, mode, homeKey }: Pick<Grant, 'id' | 'ageMs' | 'mode' | 'homeKey'>, batch?: BatchGrant): Grant {
     const serial = ++this.lastSerial;
-    const grant = { id, ageMs, mode, homeKey, serial, keys: new Map(), intent: undefined, queryAtMs: 0, waiters: [] };
+    const grant = {
+      id,
+      ageMs,
+      mode,
+      homeKey,
+      serial,
+      keys: new Map(),
+      batch,
+      intent: undefined,
+      queryAtMs: 0,
+      waiters: [],
+    };
     this.grants.set(id, grant);
+    if (batch !== undefined) this.batches = [...this.batches, grant];
     return grant;
   }
 
@@ -72,7 +89,7 @@ export class LockTable {
 
   /** Returns the grant that excludes an access to the key. */
   blockerOf(key: Uint8Array, onlyReads: boolean): Grant | undefined {
-    const holder = this.isEmpty ? undefined : this.holders.get(toLatin1(key));
+    const holder = this.isEmpty ? undefined : this.holderOf(toLatin1(key));
     return onlyReads && holder?.mode === 'read' ? undefined : holder;
   }
 
@@ -80,8 +97,13 @@ export class LockTable {
   release(grant: Grant): void {
     if (this.grants.get(grant.id) !== grant) return;
     this.grants.delete(grant.id);
+    if (grant.batch !== undefined) this.batches = this.batches.filter((each) => each !== grant);
     if (grant.mode !== 'mark') for (const name of grant.keys.keys()) this.holders.delete(name);
-    for (const waiter of grant.waiters) this.released.push(waiter);
+    this.releaseWaiters(grant);
+  }
+
+  releaseWaiters(grant: Grant): void {
+    for (const waiter of grant.waiters.splice(0)) this.released.push(waiter);
   }
 
   /** Resumes the waiters of released grants, the oldest first. */
@@ -94,5 +116,9 @@ export class LockTable {
       for (const { resume } of waiters) resume();
     }
     this.isWaking = false;
+  }
+
+  private holderOf(name: string): Grant | undefined {
+    return this.holders.get(name) ?? this.batches.find(({ batch }) => batch?.locks(name));
   }
 }

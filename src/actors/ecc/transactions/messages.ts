@@ -2,26 +2,17 @@
  * Encodes the messages of cross-partition transactions (docs/internals/transactions.md). A message travels as the program
  * of a scripted request, so the router takes it to the primary of its first key, and only nodes can send one.
  */
-import { ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
+import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { ByteSlab, fromLatin1, toLatin1 } from '../../../base/bytes.js';
-import { keyCommandOf } from '../../../store/commands/key-commands.js';
-import { decodePart } from '../../../store/commands/transaction.js';
-import type { EventClass, KeyEvent, KeyRequest, KvRequest } from '../../../store/requests.js';
+import { type Effects, readEffects, readKeys, readOneOf, writeEffects, writeKeys } from '../../../store/log/effects.js';
+import type { KeyRequest, KvRequest } from '../../../store/requests.js';
 import { isMessage, isScripted, MESSAGE_SIGN, type ScriptedTransaction } from '../../../store/scripts.js';
+import { type PlannedPiece, readPlannedPiece, writePlannedPiece } from '../../../store/staged/pieces.js';
 
 /** `mark` only notes the state of keys. `read` also excludes writers, and `write` excludes every other request. */
 const MODES = ['mark', 'read', 'write'] as const;
 export type LockMode = (typeof MODES)[number];
-
-/** What a transaction changes in one partition. */
-export interface Effects {
-  readonly writes: readonly KeyRequest[];
-  readonly events: readonly KeyEvent[];
-  readonly mayUseReserve: boolean;
-}
-
-export const NO_EFFECTS: Effects = { writes: [], events: [], mayUseReserve: false };
 
 /** Names something that one primary has issued: a grant of locks, or a log index. Epoch 0 stands for none. */
 export interface Token {
@@ -34,7 +25,14 @@ export const NO_TOKEN: Token = { epoch: 0, serial: 0 };
 export type Message = { readonly id: string; readonly token: Token } &
   /** Locks the keys of the request's inspects and describes them, and answers its gets. */
   (
-    | { readonly type: 'lock'; readonly mode: LockMode; readonly ageMs: number; readonly homeKey: Uint8Array }
+    | {
+        readonly type: 'lock';
+        readonly mode: LockMode;
+        readonly ageMs: number;
+        readonly homeKey: Uint8Array;
+        /** It is set only for a staged batch. See `copyHorizonMs`. */
+        readonly horizonMs?: number;
+      }
     /** Asks for the vote of a partition that is only read, which then releases its locks. */
     | { readonly type: 'validate' }
     | { readonly type: 'prepare'; readonly effects: Effects }
@@ -44,13 +42,15 @@ export type Message = { readonly id: string; readonly token: Token } &
     | { readonly type: 'commit' }
     | { readonly type: 'abort' }
     | { readonly type: 'query' }
+    /** The last three belong to staged batches. This one asks for the next part of the last value that was read. */
+    | { readonly type: 'rest'; readonly offset: number }
+    | { readonly type: 'admit' }
+    | { readonly type: 'stage'; readonly piece: PlannedPiece }
   );
 
 export type MessageOf<Type extends Message['type']> = Extract<Message, { readonly type: Type }>;
 
-const TYPES = ['lock', 'validate', 'prepare', 'decide', 'commit', 'abort', 'query'] as const;
-const EVENT_CLASSES: readonly EventClass[] = ['g', '$', 'l', 's', 'h', 'z', 't', 'x', 'e', 'n'];
-
+const TYPES = ['lock', 'validate', 'prepare', 'decide', 'commit', 'abort', 'query', 'rest', 'admit', 'stage'] as const;
 /** `pending` answers a query for an undecided transaction, and a commit whose entry is not durable yet. */
 const VERDICTS = ['no', 'yes', 'pending'] as const;
 export type Verdict = (typeof VERDICTS)[number];
@@ -76,9 +76,12 @@ export function requestWith(message: Message, key: Uint8Array, reads?: readonly 
   const writer = new ByteWriter(SLAB.take(USUAL_BYTES)).uint8(MESSAGE_SIGN).uint8(TYPES.indexOf(type));
   writer.lengthAndBytes(fromLatin1(id)).varint(token.epoch).varint(token.serial);
   if (type === 'lock') writer.uint8(MODES.indexOf(message.mode)).varint(message.ageMs).lengthAndBytes(message.homeKey);
+  if (type === 'lock' && message.horizonMs !== undefined) writer.varint(message.horizonMs);
+  if (type === 'rest') writer.varint(message.offset);
+  if (type === 'stage') writePlannedPiece(writer, message.piece);
   if (type === 'prepare' || type === 'decide') writeEffects(writer, message.effects);
   if (type === 'decide') writeKeys(writer, message.participants);
-  const script = { program: writer.written(), readsOnly: type === 'lock' || type === 'validate' };
+  const script = { program: writer.written(), readsOnly: type === 'lock' || type === 'validate' || type === 'rest' };
   return { type: 'transaction', key, unchanged: [], requests: reads ?? [{ type: 'inspect', key }], script };
 }
 
@@ -100,7 +103,10 @@ export function decodeMessage(program: Uint8Array): Message {
       mode: readOneOf(reader, MODES),
       ageMs: reader.varint(),
       homeKey: reader.lengthAndBytes(),
+      ...(reader.remaining > 0 && { horizonMs: reader.varint() }),
     };
+  if (type === 'rest') return { type, id, token, offset: reader.varint() };
+  if (type === 'stage') return { type, id, token, piece: readPlannedPiece(reader) };
   if (type === 'prepare') return { type, id, token, effects: readEffects(reader) };
   if (type === 'decide') return { type, id, token, effects: readEffects(reader), participants: readKeys(reader) };
   return { type, id, token };
@@ -115,45 +121,4 @@ export function beginResponse(verdict: Verdict, { epoch, serial }: Token = NO_TO
 export function decodeResponse(bytes: Uint8Array): Response {
   const body = new ByteReader(bytes);
   return { verdict: readOneOf(body, VERDICTS), token: { epoch: body.varint(), serial: body.varint() }, body };
-}
-
-export function writeEffects(writer: ByteWriter, { writes, events, mayUseReserve }: Effects): void {
-  writer.uint8(Number(mayUseReserve)).varint(writes.length);
-  for (const write of writes) keyCommandOf(write).encode(writer, write);
-  writer.varint(events.length);
-  for (const { of, name, key } of events)
-    writer.uint8(EVENT_CLASSES.indexOf(of)).lengthAndBytes(fromLatin1(name)).lengthAndBytes(key);
-}
-
-export function readEffects(reader: ByteReader): Effects {
-  return {
-    mayUseReserve: reader.uint8() === 1,
-    writes: readList(reader, () => decodePart(reader)),
-    events: readList(reader, () => ({
-      of: readOneOf(reader, EVENT_CLASSES),
-      name: toLatin1(reader.lengthAndBytes()),
-      key: reader.lengthAndBytes(),
-    })),
-  };
-}
-
-export function writeKeys(writer: ByteWriter, keys: readonly Uint8Array[]): void {
-  writer.varint(keys.length);
-  for (const key of keys) writer.lengthAndBytes(key);
-}
-
-export function readKeys(reader: ByteReader): Uint8Array[] {
-  return readList(reader, () => reader.lengthAndBytes());
-}
-
-function readList<Item>(reader: ByteReader, read: () => Item): Item[] {
-  const items: Item[] = [];
-  for (let left = reader.varint(); left > 0; left--) items.push(read());
-  return items;
-}
-
-function readOneOf<Item>(reader: ByteReader, items: readonly Item[]): Item {
-  const item = items[reader.uint8()];
-  if (item === undefined) throw new MalformedBytes('a transaction message has an unknown code');
-  return item;
 }

@@ -7,41 +7,40 @@ import type { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { costOfRuns } from '../../../store/commands/hash-runs.js';
 import type { RequestOf } from '../../../store/commands/command.js';
+import { costOfRuns } from '../../../store/commands/hash-runs.js';
+import { type Effects, NO_EFFECTS } from '../../../store/log/effects.js';
 import { isWrite, type KeyRequest } from '../../../store/requests.js';
 import type { ScriptedTransaction } from '../../../store/scripts.js';
 import { costOfWrite } from '../../../store/write-cost.js';
+import { tooLarge } from '../../data/fetched-keys.js';
+import { snapshotOf, trySnapshotOfString, writeSnapshot } from '../../data/key-snapshots.js';
 import type { PendingRequest } from '../../data/pending-request.js';
-import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
-import { snapshotOf, trySnapshotOfString, writeSnapshot } from './key-snapshots.js';
+import type { BatchReads } from './batch-reads.js';
+import { BatchWrites } from './batch-writes.js';
 import type { Grant, GrantedKey } from './lock-table.js';
-import { beginResponse, decodeMessage, type Effects, type Message, type MessageOf, NO_EFFECTS } from './messages.js';
-import type { PartitionLocks } from './partition-locks.js';
+import { beginResponse, decodeMessage, type Message, type MessageOf } from './messages.js';
+import { asWrite, type ParticipantDeps, refuse, reply, respondAfter, UNASKED_BYTES } from './participation.js';
 import { effectsOfCommit, encodeRecord, type Intent, planIntent } from './records.js';
-import { QUERY_AFTER_MS, type Resolver } from './resolver.js';
-import { type RequestSteps, tooLarge } from './transaction-deps.js';
+import { onBatchProgress, QUERY_AFTER_MS } from './resolver.js';
 
-/** The largest string that a grant includes unasked. A transaction that writes often replaces it without reading it. */
-const UNASKED_BYTES = { mark: 16 * 1024, read: 16 * 1024, write: 1024 } as const;
 const MOST_UNASKED_BYTES = 256 * 1024;
 const MOST_GRANT_BYTES = LIMITS.maxForwardedBytes - 64 * 1024;
 
-export interface ParticipantDeps {
-  readonly partition: PartitionServiceDeps;
-  readonly service: Serving;
-  readonly steps: RequestSteps;
-  readonly locks: PartitionLocks;
-  readonly resolver: Resolver;
-  /** Returns whether this primary coordinates the attempt, and may still send its decision. */
-  readonly isRunning: (id: string) => boolean;
-}
-
 export class Participant {
   private readonly deps: ParticipantDeps;
+  private readonly batchReads: BatchReads;
+  private readonly batchWrites: BatchWrites;
 
-  constructor(deps: ParticipantDeps) {
+  constructor(deps: ParticipantDeps, batchReads: BatchReads) {
     this.deps = deps;
+    this.batchReads = batchReads;
+    this.batchWrites = new BatchWrites(deps);
+  }
+
+  /** Continues the inherited batches whose outcome is known. Call it periodically while the partition may be changed. */
+  step(): void {
+    for (const grant of this.deps.locks.table.grants.values()) this.batchWrites.maybeApply(grant);
   }
 
   onMessage(pending: PendingRequest, request: ScriptedTransaction): void {
@@ -65,8 +64,16 @@ export class Participant {
     if (type === 'lock' && token.epoch === 0 && grant?.intent === undefined)
       return this.onLock(pending, request, message, grant, nowMs);
     const hasToken = token.epoch === partition.transactions.epoch && token.serial === grant?.serial;
-    if (grant === undefined || !hasToken || (grant.intent !== undefined && type !== 'decide')) return refuse(pending);
+    if (grant === undefined || !hasToken || (grant.intent !== undefined && type !== 'decide' && type !== 'stage'))
+      return refuse(pending);
     if (type === 'lock') return this.onLock(pending, request, message, grant, nowMs);
+    onBatchProgress(grant, partition.scheduler.nowMs());
+    if (type === 'admit') return this.batchWrites.onAdmit(pending);
+    if (type === 'rest' || type === 'stage') {
+      if (grant.batch === undefined) return refuse(pending);
+      if (type === 'rest') return this.batchReads.onRest(pending, grant.batch, message.offset);
+      return this.batchWrites.onStage(pending, request.key, grant, grant.batch, message.piece, nowMs);
+    }
     const effects = type === 'validate' ? NO_EFFECTS : message.effects;
     // A locked key that has expired or been evicted counts as present until the transaction ends. That only matters to
     // a write that needs its old value.
@@ -86,6 +93,7 @@ export class Participant {
     held: Grant | undefined,
     nowMs: number,
   ): void {
+    if (message.horizonMs !== undefined) return this.batchReads.onLock(pending, request, message, held, nowMs);
     const { partition, service, steps, locks } = this.deps;
     const { primary, decisions, holds, watch, scheduler, transactions } = partition;
     const { store } = primary;
@@ -143,7 +151,7 @@ export class Participant {
   }
 
   private onValidate(pending: PendingRequest, grant: Grant): void {
-    let index = 0;
+    let index = grant.batch === undefined ? 0 : this.deps.partition.primary.lastIndex;
     for (const { changeIndex } of grant.keys.values()) index = Math.max(index, changeIndex);
     this.deps.locks.table.release(grant);
     this.respond(pending, beginResponse('yes'), index, false);
@@ -186,7 +194,8 @@ export class Participant {
     const bytes = participants.length > 0 ? encodeRecord({ type: 'commit', participants }) : undefined;
     const index = this.log(write, nowMs, () => partition.primary.setNote(id, bytes && { bytes, reservedBytes: 0 }));
     if (bytes !== undefined) resolver.onRecord(id, participants, index);
-    locks.table.release(grant);
+    // The home of a staged batch applies its pieces like any participant.
+    if (grant.batch === undefined || grant.intent === undefined) locks.table.release(grant);
     this.respond(pending, beginResponse('yes'), index, true);
   }
 
@@ -203,6 +212,12 @@ export class Participant {
     if (type === 'abort' && intent === undefined) {
       if (grant !== undefined) locks.table.release(grant);
       return reply(pending, beginResponse('yes'));
+    }
+    if (grant?.batch !== undefined && intent !== undefined) {
+      grant.batch.staged.resolve(type === 'commit');
+      this.batchWrites.maybeApply(grant);
+      // The commit is repeated, and is confirmed below once the batch is gone.
+      return reply(pending, beginResponse('pending'));
     }
     let index = token.serial;
     // Even without an intent, only an entry of its own proves that this node is not a deposed primary.
@@ -273,9 +288,7 @@ export class Participant {
   }
 
   private respond(pending: PendingRequest, response: ByteWriter, index: number, hasCommand: boolean): void {
-    if (hasCommand && index > 0) pending.mayHaveApplied = true;
-    const encodedReply = response.written();
-    this.deps.service.respond(pending, { type: 'transaction', replies: [], encodedReply }, index, hasCommand);
+    respondAfter(this.deps.service, pending, response, index, hasCommand);
   }
 }
 
@@ -290,18 +303,4 @@ function keysNeededBy({ writes }: Effects, { keys }: Grant): readonly GrantedKey
     const key = write.type === 'change-hash' && write.change.type === 'rename' ? write.change.from : write.key;
     return keys.get(toLatin1(key)) ?? [];
   });
-}
-
-function asWrite(key: Uint8Array, { writes, events, mayUseReserve }: Effects): Write {
-  const write = { type: 'transaction', key, unchanged: [], requests: writes, events } as const;
-  return mayUseReserve ? { ...write, mayUseReserve } : write;
-}
-
-/** Sends a response that needs neither a commit nor the lease. */
-function reply(pending: PendingRequest, response: ByteWriter): void {
-  pending.done({ type: 'transaction', replies: [], encodedReply: response.written() });
-}
-
-function refuse(pending: PendingRequest): void {
-  reply(pending, beginResponse('no'));
 }

@@ -1,13 +1,20 @@
 /** Decides which requests of a partition wait for the locks of cross-partition transactions, and which take them away. */
+import { LIMITS } from '../../../base/limits.js';
+import type { Paced } from '../../../base/paced.js';
+import { isBatchNote } from '../../../replication/notes.js';
 import { ALL_DATABASES, databaseOf } from '../../../store/databases.js';
 import { isWrite, type KeyRequest, type KvRequest } from '../../../store/requests.js';
 import { isScripted } from '../../../store/scripts.js';
-import type { PendingRequest } from '../../data/pending-request.js';
+import { keyLocked, type PendingRequest } from '../../data/pending-request.js';
 import type { PartitionServiceDeps } from '../partition/partition-deps.js';
+import { inheritedBatches } from './batch-grant.js';
 import { type Grant, isOlder, LockTable } from './lock-table.js';
 import type { MessageOf } from './messages.js';
 import { decodeRecord } from './records.js';
 import type { RequestSteps } from './transaction-deps.js';
+
+/** Requests stop waiting beyond their deadlines for a batch that has not advanced for this long. */
+const STALLED_MS = LIMITS.defaultRequestTimeoutMs;
 
 export class PartitionLocks {
   private readonly deps: PartitionServiceDeps;
@@ -58,22 +65,36 @@ export class PartitionLocks {
   holdsUpLock(pending: PendingRequest, message: MessageOf<'lock'>, reads: readonly KeyRequest[]): boolean {
     const { table, steps } = this;
     const { id, mode, ageMs } = message;
-    const isBusy = ({ key }: KeyRequest): boolean =>
-      steps.isUsedByLongScript(key) || this.flushes.some((flush) => isDeleting(flush, key));
-    if (mode !== 'mark' && reads.some(isBusy)) {
+    if (mode !== 'mark' && reads.some(({ key }) => this.isBusy(key))) {
       steps.waitToAttempt(pending);
       return true;
     }
     if (table.isEmpty) return false;
     const blockers = reads.flatMap(({ key }) => table.blockerOf(key, mode === 'mark') ?? []);
     const others = blockers.filter((grant) => grant.id !== id);
+    // A small transaction would keep its other locks and its coordinator's slot for as long as the batch takes.
+    const isLongWait = (grant: Grant): boolean =>
+      this.isAdvancing(grant) && (grant.intent !== undefined || !isOlder(message, grant));
+    if (message.horizonMs === undefined && others.some(isLongWait)) {
+      pending.failed(keyLocked());
+      return true;
+    }
     return this.woundOrWait(pending, others, ageMs, (grant) => isOlder(message, grant));
   }
 
+  /** Returns whether the grant may take the key without waiting or wounding. */
+  isFreeFor(grant: Grant, key: Uint8Array): boolean {
+    return (this.table.blockerOf(key, false) ?? grant) === grant && !this.isBusy(key);
+  }
+
+  /** Call it periodically. */
   forgetSettled(): void {
     if (this.flushes.length > 0) this.flushes = this.flushes.filter(({ settled }) => !settled);
-    for (const grant of this.restored?.grants.values() ?? [])
+    for (const grant of this.restored?.grants.values() ?? []) {
       if (grant.waiters.length > 0) grant.waiters = grant.waiters.filter(({ request }) => !request.settled);
+      if (this.isAdvancing(grant))
+        for (const { request } of grant.waiters) request.onLockWait(this.deps.scheduler.nowMs());
+    }
   }
 
   /** Resumes all waiting requests, which then find that this node is no longer the primary. */
@@ -83,19 +104,32 @@ export class PartitionLocks {
     table?.wake();
   }
 
+  private isBusy(key: Uint8Array): boolean {
+    return this.steps.isUsedByLongScript(key) || this.flushes.some((flush) => isDeleting(flush, key));
+  }
+
+  private isAdvancing({ batch }: Grant): boolean {
+    return batch !== undefined && this.deps.scheduler.nowMs() - batch.progressAtMs < STALLED_MS;
+  }
+
   private blockersOf(request: KvRequest, arrival: number): readonly Grant[] {
     const { table } = this;
     if (request.type === 'flush')
-      return [...table.grants.values()].filter(({ keys }) =>
-        [...keys.values()].some(({ key }) => covers(request, key)),
+      return [...table.grants.values()].filter(
+        ({ keys, batch }) =>
+          batch?.locksIn(request.database ?? 0) ?? [...keys.values()].some(({ key }) => covers(request, key)),
       );
     // A transaction that was acknowledged before a scan or count began may still be an intent here. A dump must not see
     // a suspended TTL either.
     if (request.type === 'scan' || request.type === 'count')
       return [...table.grants.values()].filter(
-        ({ intent, serial }) =>
+        ({ intent, serial, batch }) =>
           intent !== undefined &&
-          (serial <= arrival || (request.type === 'scan' && request.withValues && intent.onAbort.writes.length > 0)),
+          (serial <= arrival ||
+            batch?.staged.state === 'committed' ||
+            (request.type === 'scan' &&
+              request.withValues &&
+              (batch !== undefined || intent.onAbort.writes.length > 0))),
       );
     const parts = request.type === 'transaction' ? [...request.unchanged, ...request.requests] : [request];
     const onlyReads = isScripted(request) ? request.script.readsOnly : !isWrite(request);
@@ -122,13 +156,27 @@ export class PartitionLocks {
   private restore(): LockTable {
     const table = new LockTable();
     for (const [id, { bytes }] of this.deps.primary.notes.all) {
+      if (isBatchNote(id)) continue;
       const intent = decodeRecord(bytes);
       if (intent.type !== 'intent') continue;
       const grant = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey });
       grant.intent = intent;
       for (const key of intent.keys) table.add(grant, { key, version: 0, expiresAtMs: null, changeIndex: 0 });
     }
+    for (const { id, intent, batch } of inheritedBatches(this.deps.primary.notes)) {
+      const grant = table.open({ id, ageMs: 0, mode: 'write', homeKey: intent.homeKey }, batch);
+      grant.intent = intent;
+      batch.progressAtMs = this.deps.scheduler.nowMs();
+      this.restoreLocks(table, grant, batch.restoreLocks());
+    }
     return table;
+  }
+
+  private restoreLocks(table: LockTable, grant: Grant, work: Paced<void>): void {
+    if (work.next().done !== true)
+      return this.deps.scheduler.nextIteration(() => this.restoreLocks(table, grant, work));
+    table.releaseWaiters(grant);
+    table.wake();
   }
 }
 

@@ -7,8 +7,16 @@
 import { ByteReader } from '../../../base/byte-reader.js';
 import { ByteWriter } from '../../../base/byte-writer.js';
 import { toLatin1 } from '../../../base/bytes.js';
-import { FOREVER, type KeyRequest, type SeenKey } from '../../../store/requests.js';
-import { type Effects, NO_EFFECTS, readEffects, readKeys, writeEffects, writeKeys } from './messages.js';
+import {
+  type Effects,
+  NO_EFFECTS,
+  readEffects,
+  readKeys,
+  writeEffects,
+  writeKeys,
+} from '../../../store/log/effects.js';
+import type { KeyRequest, SeenKey } from '../../../store/requests.js';
+import { restoreTtl, SuspendedTtls, suspendTtl } from '../../../store/staged/suspended-ttls.js';
 
 export interface Intent {
   readonly type: 'intent';
@@ -45,38 +53,18 @@ export function decodeRecord(bytes: Uint8Array): Intent | CommitRecord {
   return { type: 'intent', homeKey, keys, patchedKeys, onCommit: readEffects(reader), onAbort: readEffects(reader) };
 }
 
-/**
- * A prepared key must not expire before a write that extends its TTL or renames it is applied. Such a key therefore loses
- * its TTL with the intent (`onPrepare`), and gets one again with either outcome. No request sees it meanwhile. Other
- * writes need no such care: a set or delete does not depend on the old value, and an edit of an expired collection does nothing.
- */
+/** Plans the writes for each stage of an intent, between which TTLs are suspended (store/staged/suspended-ttls.ts). */
 export function planIntent(
   effects: Effects,
   seen: ReadonlyMap<string, SeenKey>,
 ): Pick<Intent, 'patchedKeys' | 'onCommit' | 'onAbort'> & { readonly onPrepare: readonly KeyRequest[] } {
-  /** The writes that restore the suspended TTLs, by the key that has the value before and after the effects. */
-  const before = new Map<string, KeyRequest>();
-  const after = new Map<string, KeyRequest>();
-  const replaced = new Set<string>();
-  for (const write of effects.writes) {
-    const from = write.type === 'change-hash' && write.change.type === 'rename' ? write.change.from : undefined;
-    if (write.type === 'change-hash' && from === undefined) continue;
-    const key = from ?? write.key;
-    const [source, target] = [toLatin1(key), toLatin1(write.key)];
-    const atMs = replaced.has(source) ? null : (seen.get(source)?.expiresAtMs ?? null);
-    let restore = after.get(source);
-    if (atMs !== null && (from !== undefined || write.type === 'expire'))
-      before.set(source, (restore = { type: 'expire', key, lifetime: { type: 'until', atMs } }));
-    replaced.add(source).add(target);
-    after.delete(source);
-    after.delete(target);
-    if (from !== undefined && restore !== undefined) after.set(target, { ...restore, key: write.key });
-  }
+  const ttls = new SuspendedTtls((name) => seen.get(name));
+  for (const write of effects.writes) ttls.onWrite(write);
   return {
     patchedKeys: patchedKeysIn(effects, seen),
-    onPrepare: [...before.values()].map(({ key }) => ({ type: 'expire', key, lifetime: FOREVER })),
-    onCommit: { ...effects, writes: [...effects.writes, ...after.values()] },
-    onAbort: { ...NO_EFFECTS, writes: [...before.values()] },
+    onPrepare: ttls.keys.map(suspendTtl),
+    onCommit: { ...effects, writes: [...effects.writes, ...Array.from(ttls.renamed, restoreTtl)] },
+    onAbort: { ...NO_EFFECTS, writes: ttls.keys.map(restoreTtl) },
   };
 }
 

@@ -3,6 +3,7 @@
  * participant has made it durable. As a participant, it asks the home partition about each grant that has been idle.
  */
 import { DcacheError } from '../../../base/errors.js';
+import { isBatchNote } from '../../../replication/notes.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import type { Grant } from './lock-table.js';
 import { NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
@@ -28,6 +29,13 @@ interface Delivery {
   sendAtMs: number;
 }
 
+/** Records that a staged batch is advancing, so that requests keep waiting for it. */
+export function onBatchProgress(grant: Grant, nowMs: number): void {
+  if (grant.batch === undefined) return;
+  grant.batch.progressAtMs = nowMs;
+  if (grant.queryAtMs < Infinity) grant.queryAtMs = nowMs + QUERY_AFTER_MS;
+}
+
 export class Resolver {
   private readonly deps: PartitionServiceDeps;
   private readonly service: Serving;
@@ -46,6 +54,7 @@ export class Resolver {
     if (this.restored !== undefined) return this.restored;
     this.restored = new Map();
     for (const [id, { bytes }] of this.deps.primary.notes.all) {
+      if (isBatchNote(id)) continue;
       const record = decodeRecord(bytes);
       if (record.type === 'commit') this.onRecord(id, record.participants, 0);
     }
@@ -102,6 +111,7 @@ export class Resolver {
     const { table } = this.locks;
     const key = grant.intent?.keys[0];
     if (table.grants.get(id) !== grant) return;
+    if (verdict === 'pending') onBatchProgress(grant, this.deps.scheduler.nowMs());
     // Unprepared locks may always be given up, so they do not wait for a home partition that is unavailable.
     if (key === undefined && verdict !== 'pending') {
       table.release(grant);

@@ -1,9 +1,9 @@
 /** Defines what cross-partition transactions need from the node, and sends their messages. */
 import { asDcacheError, DcacheError } from '../../../base/errors.js';
-import { LIMITS } from '../../../base/limits.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { KeyWrite, KvReply, KvRequest } from '../../../store/requests.js';
 import type { ScriptedTransaction } from '../../../store/scripts.js';
+import type { WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
 import { decodeResponse, type Response } from './messages.js';
@@ -31,7 +31,9 @@ export interface RequestSteps {
   waitToAttempt(pending: PendingRequest): void;
   /** Each of the next two returns false if the request has been parked or refused. */
   hasSegments(pending: PendingRequest, request: KvRequest): boolean;
-  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number): boolean;
+  admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number, cost?: WriteCost): boolean;
+  /** Returns whether a write that cannot be refused lacks this much memory, and should keep waiting for it. */
+  isMemoryExpected(bytes: number, sinceMs: number): boolean;
   onConsumerWrite(growthBytes: number): void;
   noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void;
   isUsedByLongScript(key: Uint8Array): boolean;
@@ -49,12 +51,4 @@ export function exchange(
 function responseIn(reply: KvReply): Response {
   if (reply.type === 'transaction' && reply.encodedReply !== undefined) return decodeResponse(reply.encodedReply);
   throw new DcacheError('INTERNAL', `a transaction message was answered by ${reply.type}`);
-}
-
-export function tooLarge(access: 'read' | 'write'): DcacheError {
-  return new DcacheError(
-    'VALUE_TOO_LARGE',
-    `the transaction would ${access} too much across partitions (about ${LIMITS.maxTransactionBytes} bytes are allowed ` +
-      'in each); nothing was changed: give its keys a common hash tag',
-  );
 }

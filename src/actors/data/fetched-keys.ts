@@ -4,22 +4,30 @@
  * and any other read fails its command. One run thus finds many reads, which are fetched together. The run is valid only if
  * all its guesses turn out right.
  */
-import { toLatin1 } from '../../../base/bytes.js';
-import { LIMITS } from '../../../base/limits.js';
-import type { Collection } from '../../../store/collection.js';
-import { partOf } from '../../../store/commands/get.js';
-import { pageTagOf } from '../../../store/hashes/bucket-tables.js';
-import { type Field, fieldsIn } from '../../../store/hashes/fields.js';
-import { encodeNamedFields, namedFieldsIn } from '../../../store/hashes/hash-answers.js';
-import type { ReadKey } from '../../../store/overlay/overlay-key.js';
-import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../../store/requests.js';
-import { isMemberField } from '../../../types/sorted-set.js';
-import { GROUPS_FIELD } from '../../../types/stream.js';
+import { toLatin1 } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LargeMap } from '../../base/large-map.js';
+import { LIMITS } from '../../base/limits.js';
+import type { Collection } from '../../store/collection.js';
+import { partOf } from '../../store/commands/get.js';
+import { pageTagOf } from '../../store/hashes/bucket-tables.js';
+import { type Field, fieldsIn } from '../../store/hashes/fields.js';
+import { encodeNamedFields, namedFieldsIn } from '../../store/hashes/hash-answers.js';
+import type { ReadKey } from '../../store/overlay/overlay-key.js';
+import { type GetRequest, type KeyRequest, type ReadReply, rejected } from '../../store/requests.js';
+import { isMemberField } from '../../types/sorted-set.js';
+import { GROUPS_FIELD } from '../../types/stream.js';
 import { type KeySnapshot, wholeRead } from './key-snapshots.js';
-import { tooLarge } from './transaction-deps.js';
 
-const MISSING: ReadReply = { type: 'inspect', found: false, version: 0, valueBytes: 0, ttlMs: null, expiresAtMs: null };
-const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
+export const MISSING_KEY: ReadReply = {
+  type: 'inspect',
+  found: false,
+  version: 0,
+  valueBytes: 0,
+  ttlMs: null,
+  expiresAtMs: null,
+};
+export const NOT_FETCHED = rejected('OVERLOADED', 'the value has not been fetched yet');
 /** A collection of this size is fetched whole at its first miss. The size doubles with each further round trip. */
 const FIRST_WHOLE_BYTES = 4 * 1024;
 const MOST_WHOLE_BYTES = LIMITS.maxTransactionBytes;
@@ -27,17 +35,17 @@ const MOST_WHOLE_BYTES = LIMITS.maxTransactionBytes;
 const MOST_ROUND_TRIPS = 128;
 
 /** Its maps are created on demand, because most keys are small strings that need none. */
-class FetchedKey {
+export class FetchedKey {
   readonly key: Uint8Array;
   readonly snapshot: KeySnapshot;
-  private whole: Uint8Array | undefined;
+  protected whole: Uint8Array | undefined;
   /** The known fields by name in Latin-1, with undefined for a missing one. */
-  private fields: Map<string, Field | undefined> | undefined;
-  /** The replies to other reads, by `describe`. */
+  protected fields: LargeMap<Field | undefined> | undefined;
+  /** The replies to other reads, by `describeRead`. */
   private replies: Map<string, Uint8Array> | undefined;
-  private wantedFields: Map<string, Uint8Array> | undefined;
-  private wantedReads: Map<string, GetRequest> | undefined;
-  private roundTrips = 0;
+  protected wantedFields: LargeMap<Uint8Array> | undefined;
+  protected wantedReads: Map<string, GetRequest> | undefined;
+  protected roundTrips = 0;
 
   constructor(key: Uint8Array, snapshot: KeySnapshot) {
     this.key = key;
@@ -50,6 +58,17 @@ class FetchedKey {
     return (this.wantedFields ?? this.wantedReads) !== undefined;
   }
 
+  get missCount(): number {
+    return (this.wantedFields?.size ?? 0) + (this.wantedReads?.size ?? 0);
+  }
+
+  /** The overlay computes the remaining TTL itself. */
+  inspect(): ReadReply {
+    const { version, valueBytes, expiresAtMs, of, fieldCount } = this.snapshot;
+    if (of === undefined) return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs };
+    return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs, of, fieldCount };
+  }
+
   /** Returns undefined if the reply is unknown and cannot be guessed. */
   answer(request: GetRequest): Uint8Array | undefined {
     const { hash, range } = request;
@@ -57,8 +76,8 @@ class FetchedKey {
     if (hash?.type === 'fields') return this.valuesOf(hash.names);
     if (whole !== undefined && hash?.type !== 'page' && hash?.type !== 'any')
       return range === undefined ? whole : whole.subarray(...partOf(whole.length, range));
-    const reply = this.replies?.get(describe(request));
-    if (reply === undefined) (this.wantedReads ??= new Map()).set(describe(request), request);
+    const reply = this.replies?.get(describeRead(request));
+    if (reply === undefined) (this.wantedReads ??= new Map()).set(describeRead(request), request);
     return reply;
   }
 
@@ -69,7 +88,7 @@ class FetchedKey {
     if (this.roundTrips === MOST_ROUND_TRIPS) throw tooLarge('read');
     if (of !== undefined && wantedFields !== undefined && !reads.some(isWholeRead)) {
       const isSmall = valueBytes <= Math.min(MOST_WHOLE_BYTES, FIRST_WHOLE_BYTES * 2 ** this.roundTrips++);
-      const names = [...wantedFields.values()];
+      const names = Array.from(wantedFields, ([, name]) => name);
       reads.push(isSmall ? wholeRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });
     }
     this.wantedFields = undefined;
@@ -82,11 +101,11 @@ class FetchedKey {
     const { hash } = request;
     if (hash?.type === 'fields') {
       const values = namedFieldsIn(value, hash.names);
-      for (const [i, name] of hash.names.entries()) (this.fields ??= new Map()).set(toLatin1(name), values[i]);
+      for (const [i, name] of hash.names.entries()) (this.fields ??= new LargeMap()).set(toLatin1(name), values[i]);
       return values.every((each) => each === undefined);
     }
     if (isWholeRead(request)) this.whole = value;
-    else (this.replies ??= new Map()).set(describe(request), value);
+    else (this.replies ??= new Map()).set(describeRead(request), value);
     if (hash?.type === 'all' || hash?.type === 'some') this.addFields(fieldsIn(value));
     return false;
   }
@@ -99,14 +118,14 @@ class FetchedKey {
       const text = toLatin1(name);
       values.push(this.fields?.get(text));
       if (this.whole !== undefined || this.fields?.has(text) === true) continue;
-      (this.wantedFields ??= new Map()).set(text, name);
+      (this.wantedFields ??= new LargeMap()).set(text, name);
       canGuess &&= mayBeMissing(of, name, text);
     }
     return canGuess ? encodeNamedFields(values) : undefined;
   }
 
-  private addFields(fields: readonly Field[]): void {
-    for (const field of fields) (this.fields ??= new Map()).set(toLatin1(field.name), field);
+  protected addFields(fields: readonly Field[]): void {
+    for (const field of fields) (this.fields ??= new LargeMap()).set(toLatin1(field.name), field);
   }
 }
 
@@ -119,8 +138,8 @@ function mayBeMissing(of: Collection | undefined, name: Uint8Array, text: string
   return of === 'zset' ? isMemberField(name) : text === GROUPS_FIELD;
 }
 
-const describe = ({ hash, range }: GetRequest): string => JSON.stringify(hash ?? range ?? null);
-const isWholeRead = ({ hash, range }: GetRequest): boolean => (hash ? hash.type === 'all' : range === undefined);
+export const describeRead = ({ hash, range }: GetRequest): string => JSON.stringify(hash ?? range ?? null);
+export const isWholeRead = ({ hash, range }: GetRequest): boolean => (hash ? hash.type === 'all' : range === undefined);
 
 export class FetchedKeys {
   /** Whether nothing has contradicted the answers given since it was last set. */
@@ -140,13 +159,9 @@ export class FetchedKeys {
 
   readonly read: ReadKey = (request) => {
     const known = this.want(request.key);
-    if (known === undefined) return MISSING;
-    const { version, valueBytes, expiresAtMs, of, fieldCount } = known.snapshot;
-    if (request.type === 'inspect') {
-      // The overlay computes the remaining TTL itself.
-      if (of === undefined) return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs };
-      return { type: 'inspect', found: true, version, valueBytes, ttlMs: null, expiresAtMs, of, fieldCount };
-    }
+    if (known === undefined) return MISSING_KEY;
+    if (request.type === 'inspect') return known.inspect();
+    const { version } = known.snapshot;
     const value = known.answer(request);
     if (known.hasMisses) this.incomplete.add(known);
     if (value !== undefined) return { type: 'get', value, version };
@@ -181,4 +196,12 @@ export class FetchedKeys {
   onReply(request: GetRequest, value: Uint8Array): void {
     if (this.want(request.key)?.onReply(request, value) !== true) this.areGuessesRight = false;
   }
+}
+
+export function tooLarge(access: 'read' | 'write'): DcacheError {
+  return new DcacheError(
+    'VALUE_TOO_LARGE',
+    `the transaction would ${access} too much across partitions (about ${LIMITS.maxTransactionBytes} bytes are allowed ` +
+      'in each); nothing was changed: give its keys a common hash tag',
+  );
 }

@@ -2,18 +2,18 @@
  * Describes locked keys to the coordinator. A snapshot includes what a command is likely to need, which saves round trips:
  * all of a small value, and the pages at both ends of a large list, sorted set or stream.
  */
-import { type ByteReader, MalformedBytes } from '../../../base/byte-reader.js';
-import type { ByteWriter } from '../../../base/byte-writer.js';
-import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../../base/bytes.js';
-import { DcacheError } from '../../../base/errors.js';
-import { type Collection, collectionNumber, collectionOf } from '../../../store/collection.js';
-import { wallExpiry } from '../../../store/commands/write-options.js';
-import { STATE_FIELD } from '../../../store/hashes/bucket-tables.js';
-import { encodeFields, type Field } from '../../../store/hashes/fields.js';
-import type { FieldReader, GetRequest } from '../../../store/requests.js';
-import type { SegmentStore } from '../../../store/segments/segment-store.js';
-import { CountedBTree } from '../../../types/counted-btree.js';
-import type { Decisions } from '../partition/decisions.js';
+import { type ByteReader, MalformedBytes } from '../../base/byte-reader.js';
+import type { ByteWriter } from '../../base/byte-writer.js';
+import { ByteSlab, EMPTY_BYTES, fromLatin1 } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { type Collection, collectionNumber, collectionOf } from '../../store/collection.js';
+import { wallExpiry } from '../../store/commands/write-options.js';
+import { STATE_FIELD } from '../../store/hashes/bucket-tables.js';
+import { encodeFields, type Field } from '../../store/hashes/fields.js';
+import type { FieldReader, GetRequest, KeyRequest, ReadReply, ReadRequest } from '../../store/requests.js';
+import type { SegmentStore } from '../../store/segments/segment-store.js';
+import { CountedBTree } from '../../types/counted-btree.js';
 
 export interface KeySnapshot {
   readonly version: number;
@@ -38,20 +38,34 @@ export function wholeRead(key: Uint8Array, of: Collection | undefined): GetReque
   return of === undefined ? { type: 'get', key } : { type: 'get', key, hash: { type: 'all', of } };
 }
 
-/**
- * Returns undefined for a missing key.
- * @param mostBytes The size of the largest string to include, or 0 to include no content at all.
- */
+/** A store, as ecc/partition/decisions.ts presents it. */
+export interface SnapshotReader {
+  read(request: ReadRequest, nowMs: number): ReadReply;
+  segmentsNeeded(request: KeyRequest): readonly number[];
+  isAboutLost(request: KeyRequest): boolean;
+}
+
+export interface SnapshotTerms {
+  readonly nowMs: number;
+  /** The size of the largest string to include, or 0 to include no content at all. */
+  readonly mostBytes: number;
+  /** A key with a shorter TTL is included whatever `mostBytes` is, unless it is large (I54 c). */
+  readonly horizonMs?: number | undefined;
+  readonly takers: number;
+}
+
+/** Returns undefined for a missing key. */
 export function snapshotOf(
-  decisions: Decisions,
+  decisions: SnapshotReader,
   key: Uint8Array,
-  { nowMs, mostBytes, takers }: { readonly nowMs: number; readonly mostBytes: number; readonly takers: number },
+  { nowMs, mostBytes, horizonMs = 0, takers }: SnapshotTerms,
 ): KeySnapshot | undefined {
   const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
   if (found.type !== 'inspect' || !found.found) return undefined;
   const { version, expiresAtMs, valueBytes, of, fieldCount = 0, reader } = found;
   const read = wholeRead(key, of);
-  const isSmall = valueBytes <= (of === undefined ? mostBytes : Math.min(mostBytes, SMALL_BYTES));
+  const isCopied = (found.ttlMs ?? Infinity) < horizonMs && valueBytes <= LIMITS.largeValueBytes;
+  const isSmall = isCopied || valueBytes <= (of === undefined ? mostBytes : Math.min(mostBytes, SMALL_BYTES));
   const isLocal = isSmall && decisions.segmentsNeeded(read).length === 0 && !decisions.isAboutLost(read);
   const whole = isLocal ? decisions.read(read, nowMs) : undefined;
   const value = whole?.type === 'get' ? whole.value : null;

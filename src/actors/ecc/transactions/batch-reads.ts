@@ -1,0 +1,141 @@
+/**
+ * Locks and reads a partition's keys for staged programs: by messages, or in place for one that this primary runs.
+ *
+ *   response := time(varint) (snapshot | value)*      for the first reads of the message, at least one
+ *   value    := 0(1 byte, too large) | version(varint) size(varint) first part(length, bytes)
+ */
+import { assert } from '../../../base/assert.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { GetRequest, KeyRequest, ReadReply } from '../../../store/requests.js';
+import type { ScriptedTransaction } from '../../../store/scripts.js';
+import { areOver, NO_INVALIDATIONS } from '../../../store/watch/invalidations.js';
+import { type KeySnapshot, snapshotOf, type SnapshotTerms, writeSnapshot } from '../../data/key-snapshots.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import { BatchGrant } from './batch-grant.js';
+import type { Grant } from './lock-table.js';
+import { beginResponse, type MessageOf } from './messages.js';
+import { type ParticipantDeps, refuse, reply, respondAfter, UNASKED_BYTES } from './participation.js';
+import { onBatchProgress } from './resolver.js';
+
+const PART_BYTES = LIMITS.valuePieceBytes;
+/** A response ends after about this many keys and fields, so that other requests are served in between. */
+const ITEMS_PER_RESPONSE = 1_024;
+/** The most segments that are rebuilt together for one read or step, unless it cannot be divided. */
+export const MAX_REBUILT_SEGMENTS = 16;
+
+export class BatchReads {
+  private readonly deps: Pick<ParticipantDeps, 'partition' | 'service' | 'steps' | 'locks'>;
+
+  constructor(deps: BatchReads['deps']) {
+    this.deps = deps;
+  }
+
+  get hasAllSegments(): boolean {
+    return this.mayRead && this.deps.partition.primary.store.partition.table.droppedCount === 0;
+  }
+
+  isGranted(id: string): boolean {
+    return this.deps.locks.table.grants.has(id);
+  }
+
+  /** See `KeySource`. */
+  tryLock(id: string, key: Uint8Array, horizonMs: number): KeySnapshot | null | undefined {
+    const { locks, partition } = this.deps;
+    const grant = locks.table.grants.get(id);
+    const read = { type: 'inspect', key } as const;
+    const nowMs = partition.clock.timeMs();
+    if (grant === undefined || !this.mayRead || !locks.isFreeFor(grant, key)) return undefined;
+    if (partition.decisions.segmentsNeeded(read).length > 0 || this.isOver(read, nowMs)) return undefined;
+    const snapshot = this.lock(grant, key, { nowMs, mostBytes: 0, horizonMs });
+    // Only the response to a message can wait for near caches (I41).
+    return areOver(partition.holds?.recallsOf([read]) ?? NO_INVALIDATIONS) ? (snapshot ?? null) : undefined;
+  }
+
+  /** See `KeySource`. */
+  tryRead(id: string, read: GetRequest): ReadReply | undefined {
+    const { decisions } = this.deps.partition;
+    const batch = this.deps.locks.table.grants.get(id)?.batch;
+    if (batch === undefined || !this.mayRead) return undefined;
+    if (decisions.segmentsNeeded(read).length > 0 || decisions.isAboutLost(read)) return undefined;
+    return decisions.read(read, batch.readTimeMs);
+  }
+
+  onLock(
+    pending: PendingRequest,
+    request: ScriptedTransaction,
+    message: MessageOf<'lock'>,
+    held: Grant | undefined,
+    nowMs: number,
+  ): void {
+    const { partition, service, steps, locks } = this.deps;
+    const { primary, decisions, transactions } = partition;
+    const reads = request.requests;
+    const [first] = reads;
+    assert(first !== undefined, 'a message names a key');
+    const isDivisible = namesOfRead(first) > 1 && decisions.segmentsNeeded(first).length > MAX_REBUILT_SEGMENTS;
+    const leading = reads.slice(0, MAX_REBUILT_SEGMENTS).filter((read) => read === first || read.type === 'inspect');
+    if (!isDivisible && !steps.hasSegments(pending, { ...request, requests: leading })) return;
+    if (locks.holdsUpLock(pending, message, reads)) return;
+    if (service.isDraining) return steps.waitToAttempt(pending);
+    const grant = held ?? locks.table.open(message, new BatchGrant(nowMs));
+    const { batch } = grant;
+    if (batch === undefined) return refuse(pending);
+    onBatchProgress(grant, partition.scheduler.nowMs());
+    const response = beginResponse('yes', { epoch: transactions.epoch, serial: grant.serial });
+    response.varint(nowMs - primary.store.clockOffsetMs);
+    const terms = { nowMs, mostBytes: UNASKED_BYTES[grant.mode], horizonMs: message.horizonMs ?? 0 };
+    let items = 0;
+    if (isDivisible) response.varint(0);
+    for (const read of isDivisible ? [] : reads) {
+      const isFull = response.length >= PART_BYTES || items >= ITEMS_PER_RESPONSE;
+      if (read !== first && (isFull || decisions.segmentsNeeded(read).length > 0)) break;
+      items += namesOfRead(read);
+      // The owner's clock decides what has expired, and the removal is logged (I2).
+      if (this.isOver(read, nowMs)) service.change(() => decisions.removeIfOver(read, nowMs));
+      if (read.type !== 'get') {
+        writeSnapshot(response, this.lock(grant, read.key, terms));
+        continue;
+      }
+      const answer = decisions.read(read, batch.readTimeMs);
+      if (answer.type === 'rejected' && namesOfRead(read) > 1) response.varint(0);
+      else if (answer.type === 'rejected') return pending.done(answer);
+      else if (answer.type !== 'get' || answer.value === null) return refuse(pending);
+      else {
+        const { version, value } = answer;
+        response.varint(version).varint(value.length).lengthAndBytes(value.subarray(0, PART_BYTES));
+        batch.largeReply = value.length > PART_BYTES ? value : undefined;
+      }
+    }
+    // The vote covers the lease and the commit of what was read.
+    respondAfter(service, pending, response, 0, true);
+  }
+
+  onRest(pending: PendingRequest, { largeReply }: BatchGrant, offset: number): void {
+    if (largeReply === undefined || offset >= largeReply.length) return refuse(pending);
+    reply(pending, beginResponse('yes').lengthAndBytes(largeReply.subarray(offset, offset + PART_BYTES)));
+  }
+
+  private get mayRead(): boolean {
+    return !this.deps.service.hasEnded && this.deps.partition.primary.serving;
+  }
+
+  private isOver(read: KeyRequest, nowMs: number): boolean {
+    const { primary, decisions } = this.deps.partition;
+    const { store } = primary;
+    return (
+      (store.values.expiringBytes > 0 && store.lookUp(read.key, nowMs) === 'expired') || decisions.isAboutLost(read)
+    );
+  }
+
+  private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotTerms, 'takers'>): KeySnapshot | undefined {
+    const { decisions, holds, watch } = this.deps.partition;
+    grant.batch?.add(key);
+    if (grant.mode === 'write') holds?.onChanged(key);
+    const { nowMs, mostBytes, horizonMs } = terms;
+    return snapshotOf(decisions, key, { nowMs, mostBytes, horizonMs, takers: watch?.takersOf(key) ?? 0 });
+  }
+}
+
+function namesOfRead(read: KeyRequest): number {
+  return read.type === 'get' && read.hash?.type === 'fields' ? read.hash.names.length : 1;
+}

@@ -1,0 +1,248 @@
+/**
+ * Stages the pieces of batches at a partition's primary, and applies them once their outcome is known
+ * (docs/internals/staged-batches.md, I52 and I53).
+ */
+import { toLatin1 } from '../../../base/bytes.js';
+import { errorFields } from '../../../base/log.js';
+import type { RequestOf } from '../../../store/commands/command.js';
+import { lengthOf } from '../../../store/hashes/hash-answers.js';
+import { NO_EFFECTS } from '../../../store/log/effects.js';
+import type { KeyRequest, KeyWrite } from '../../../store/requests.js';
+import type { FragmentRun } from '../../../store/segments/values.js';
+import { decodePiece, type PlannedPiece } from '../../../store/staged/pieces.js';
+import { type BatchStep, executeStaged, joinEdits } from '../../../store/staged/staged-batch.js';
+import { canSuspend, suspendTtl } from '../../../store/staged/suspended-ttls.js';
+import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import { type BatchGrant, batchNoteName, intentOfBatch } from './batch-grant.js';
+import { MAX_REBUILT_SEGMENTS } from './batch-reads.js';
+import type { Grant } from './lock-table.js';
+import { beginResponse } from './messages.js';
+import { asWrite, type ParticipantDeps, refuse, reply, respondAfter } from './participation.js';
+import type { Intent } from './records.js';
+import { onBatchProgress } from './resolver.js';
+
+/** A batch of this size that does not grow is staged in the node's reserve, so that a full store can still delete. */
+const FREE_BYTES = 16 * 1024;
+/** Records take about this much more than the fields in them. */
+const RECORDS_FACTOR = 1.15;
+const CLEANING_BYTES = 512 * 1024;
+/** The most entries by which a step may be ahead of the commit index, so that other writes do not queue behind many. */
+const MAX_UNCOMMITTED_STEPS = 2;
+const POLL_MS = 1;
+const RETRY_MS = 100;
+
+/** What only this primary knows about a batch that it applies. */
+interface Applying {
+  readonly grant: Grant;
+  readonly batch: BatchGrant;
+  readonly intent: Intent;
+  step?: BatchStep | undefined;
+  /** The fragments of the step's large string, and how many of its parts they hold. */
+  upload?: { readonly run: FragmentRun; parts: number } | undefined;
+  /** The indexes of its latest entries. */
+  readonly indexes: number[];
+  /** The most writes in the next entry, and the segments that have been rebuilt for it. */
+  maxWrites: number;
+  rebuilt: readonly number[];
+  waitsForMemorySinceMs?: number | undefined;
+}
+
+export class BatchWrites {
+  private readonly deps: Pick<ParticipantDeps, 'partition' | 'service' | 'steps' | 'locks'>;
+
+  constructor(deps: BatchWrites['deps']) {
+    this.deps = deps;
+  }
+
+  /** Answers whether a batch may begin staging, which would keep a resync or a backup waiting. */
+  onAdmit(pending: PendingRequest): void {
+    const { primary, transactions, scheduler } = this.deps.partition;
+    const mustWait = primary.delaysResync || transactions.gate.defersBatches(scheduler.nowMs());
+    reply(pending, beginResponse('yes').uint8(Number(!mustWait)));
+  }
+
+  onStage(
+    pending: PendingRequest,
+    key: Uint8Array,
+    grant: Grant,
+    batch: BatchGrant,
+    planned: PlannedPiece,
+    nowMs: number,
+  ): void {
+    const { partition, service, steps } = this.deps;
+    const { primary, holds } = partition;
+    if (!batch.staged.accepts(planned.number)) return refuse(pending);
+    const { kind, keys, suspended, data, reservedBytes: growthBytes } = decodePiece(planned.bytes);
+    const write = asWrite(key, { ...NO_EFFECTS, writes: suspended.map(suspendTtl) });
+    if (!steps.hasSegments(pending, write)) return;
+    if (!suspended.every((each) => canSuspend(primary.store, each, nowMs))) return refuse(pending);
+    // A note holds most of the memory that its step will need, but those of a large value are freed only after it is written.
+    const reservedBytes =
+      kind === 'step' ? Math.max(0, Math.ceil(RECORDS_FACTOR * growthBytes) - data.length) : data.length;
+    const isFree = planned.growthBytes === 0 && planned.totalBytes <= FREE_BYTES;
+    const cost: WriteCost = {
+      bytes: costOfWrite(primary.store, write, nowMs).bytes + (isFree ? 0 : 2 * planned.bytes.length + reservedBytes),
+      grows: planned.growthBytes > 0,
+      growthBytes: planned.growthBytes,
+      totalBytes: isFree ? 0 : Math.max(planned.totalBytes, planned.growthBytes),
+    };
+    if (!steps.admits(pending, planned.mayUseReserve ? { ...write, mayUseReserve: true } : write, nowMs, 0, cost))
+      return;
+    const intent = (grant.intent ??= intentOfBatch(grant.homeKey, [key]));
+    const name = batchNoteName(grant.id, planned.number);
+    const index = this.log(write.requests, nowMs, () => {
+      primary.setNote(name, { bytes: planned.bytes, reservedBytes });
+      batch.staged.add(primary.notes.all.get(name)?.bytes ?? planned.bytes, planned.isLast);
+      primary.setNote(batchNoteName(grant.id), batch.headNote(intent));
+    });
+    if (planned.isLast && planned.mayUseReserve) steps.onConsumerWrite(planned.growthBytes);
+    // The client is answered before the steps are applied, so tracking clients must drop their copies now.
+    if (service.news.isWanted) for (const each of keys) service.news.onChanged(each);
+    holds?.recallsOf([key, ...keys].map((each) => ({ key: each })));
+    respondAfter(service, pending, beginResponse('yes'), index, true);
+  }
+
+  /** Applies the batch in the background if its outcome is known, and then ends its grant. */
+  maybeApply(grant: Grant): void {
+    const { batch, intent } = grant;
+    if (intent === undefined || batch?.staged.isResolved !== true || batch.isApplying) return;
+    batch.isApplying = true;
+    this.later({ grant, batch, intent, indexes: [], maxWrites: Infinity, rebuilt: [] });
+  }
+
+  private later(applying: Applying, delayMs = 0): void {
+    const { scheduler } = this.deps.partition;
+    if (delayMs === 0) scheduler.nextIteration(() => this.applyNext(applying));
+    else scheduler.after(delayMs, () => this.applyNext(applying));
+  }
+
+  /** Logs the next entry of a batch, or waits for what that needs. */
+  private applyNext(applying: Applying): void {
+    const { partition, service } = this.deps;
+    const { primary, decisions, clock } = partition;
+    const { batch, indexes } = applying;
+    if (service.hasEnded) return;
+    if (!primary.serving || service.isDraining || partition.diskTrouble?.() !== undefined)
+      return this.later(applying, RETRY_MS);
+    if (primary.isFull || (indexes.at(-MAX_UNCOMMITTED_STEPS) ?? 0) > primary.commitIndex)
+      return this.later(applying, POLL_MS);
+    const step = (applying.step ??= batch.staged.nextStep());
+    const nowMs = clock.timeMs();
+    const part = step.value[applying.upload?.parts ?? 0];
+    const [set] = step.writes;
+    if (part !== undefined && set?.type === 'set') return this.upload(applying, step, { ...set, value: part }, nowMs);
+    for (let count = Math.min(applying.maxWrites, step.writes.length - batch.appliedWrites); ; count >>= 1) {
+      const writes = joinEdits(step.writes.slice(batch.appliedWrites, batch.appliedWrites + count));
+      const write = asWrite(applying.intent.homeKey, { ...NO_EFFECTS, writes });
+      applying.maxWrites = Math.max(1, count);
+      // An edit takes a bucket that is not local for a lost one, and deletes its collection.
+      const needed = decisions.segmentsNeeded(write);
+      if (needed.length > MAX_REBUILT_SEGMENTS && count > 1) continue;
+      if (needed.length > 0) return this.rebuild(applying, needed);
+      const costBytes = this.costOf(write, nowMs);
+      if (costBytes > Math.max(0, primary.memory.allowanceBytes) && count > 1) continue;
+      if (!this.waitsForMemory(applying, costBytes)) this.apply(applying, step, writes, count, nowMs);
+      return;
+    }
+  }
+
+  /** Executes `count` writes of the step, and records the position in the same entry. */
+  private apply(
+    applying: Applying,
+    step: BatchStep,
+    writes: readonly KeyRequest[],
+    count: number,
+    nowMs: number,
+  ): void {
+    const { partition, service, locks } = this.deps;
+    const { primary } = partition;
+    const { grant, batch, intent, upload } = applying;
+    const { staged } = batch;
+    const recordPosition = (): void => {
+      batch.appliedWrites += count;
+      if (batch.appliedWrites === step.writes.length) {
+        for (let i = 0; i < step.pieceCount; i++) primary.setNote(batchNoteName(grant.id, staged.first + i), undefined);
+        staged.onApplied(step);
+        service.news.onEvents(step.events);
+        batch.appliedWrites = 0;
+        applying.step = applying.upload = undefined;
+      }
+      primary.setNote(batchNoteName(grant.id), staged.pieces.size > 0 ? batch.headNote(intent) : undefined);
+    };
+    this.onLogged(applying, this.log(writes, nowMs, recordPosition, upload?.run));
+    service.news.onCommitted(primary.commitIndex);
+    applying.maxWrites = applying.step === undefined ? Infinity : 2 * count;
+    if (primary.store.owesCleaning) service.change(() => primary.store.catchUp(CLEANING_BYTES));
+    if (staged.pieces.size > 0) return this.later(applying);
+    locks.table.release(grant);
+    locks.table.wake();
+  }
+
+  /** Writes the next part of a large string, which stays invisible until its step is applied. */
+  private upload(applying: Applying, step: BatchStep, part: RequestOf<'set'>, nowMs: number): void {
+    const { partition, service } = this.deps;
+    const { store } = partition.primary;
+
+    const upload = (applying.upload ??= { run: store.beginRun(part.key, lengthOf(step.value), nowMs), parts: 0 });
+    const { index } = service.change(() => store.addToRun(upload.run, part.value));
+    upload.parts++;
+    this.onLogged(applying, index);
+    this.later(applying);
+  }
+
+  private onLogged(applying: Applying, index: number): void {
+    if (applying.indexes.push(index) > MAX_UNCOMMITTED_STEPS) applying.indexes.shift();
+    applying.rebuilt = [];
+    applying.waitsForMemorySinceMs = undefined;
+    onBatchProgress(applying.grant, this.deps.partition.scheduler.nowMs());
+  }
+
+  private costOf(write: KeyWrite, nowMs: number): number {
+    const { memory, store } = this.deps.partition.primary;
+    return memory.allowanceBytes === Infinity ? 0 : costOfWrite(store, write, nowMs).bytes;
+  }
+
+  /** A step waits while cleaning may help. After that it takes the memory that its pieces have reserved. */
+  private waitsForMemory(applying: Applying, bytes: number): boolean {
+    const sinceMs = (applying.waitsForMemorySinceMs ??= this.deps.partition.scheduler.nowMs());
+    const waits = this.deps.steps.isMemoryExpected(bytes, sinceMs);
+    if (waits) this.later(applying, POLL_MS);
+    return waits;
+  }
+
+  private rebuild(applying: Applying, needed: readonly number[]): void {
+    const { rebuilder, position, logger, scheduler } = this.deps.partition;
+    // Earlier ones are kept, because the head of a value and its other records must be local at the same time.
+    applying.rebuilt = [...new Set([...applying.rebuilt, ...needed])];
+    rebuilder.rebuild(position, applying.rebuilt).then(
+      () => scheduler.soon(() => this.applyNext(applying)),
+      (error: unknown) => {
+        logger.debug(errorFields(error), 'a staged batch waits for segments');
+        applying.rebuilt = [];
+        applying.maxWrites = 1;
+        this.later(applying, RETRY_MS);
+      },
+    );
+  }
+
+  /** Executes writes in one entry with the changes that `note` makes, and returns its index. */
+  private log(writes: readonly KeyRequest[], nowMs: number, note: () => void, run?: FragmentRun): number {
+    const { partition, service } = this.deps;
+    const { primary, decisions, logger } = partition;
+    const { news } = service;
+    if (news.isWanted) news.announced = new Set(writes.map(({ key }) => toLatin1(key)));
+    const { index } = service.change(() => {
+      primary.store.advanceClock(nowMs);
+      const rejection = executeStaged(primary.store, writes, (write) =>
+        run !== undefined && write.type === 'set'
+          ? decisions.finish(write, run)
+          : decisions.write(partition.pack(write)),
+      );
+      if (rejection !== undefined) logger.error({ reason: rejection.message }, 'a key of a staged batch was dropped');
+      note();
+    }, true);
+    news.announced = undefined;
+    return index;
+  }
+}

@@ -1,0 +1,49 @@
+/** Defines what the modules that answer the messages of transactions have in common. */
+import type { ByteWriter } from '../../../base/byte-writer.js';
+import type { RequestOf } from '../../../store/commands/command.js';
+import type { Effects } from '../../../store/log/effects.js';
+import type { PendingRequest } from '../../data/pending-request.js';
+import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
+import { beginResponse } from './messages.js';
+import type { PartitionLocks } from './partition-locks.js';
+import type { Resolver } from './resolver.js';
+import type { RequestSteps } from './transaction-deps.js';
+
+/** The largest string that a grant includes unasked. A transaction that writes often replaces it without reading it. */
+export const UNASKED_BYTES = { mark: 16 * 1024, read: 16 * 1024, write: 1024 } as const;
+
+export interface ParticipantDeps {
+  readonly partition: PartitionServiceDeps;
+  readonly service: Serving;
+  readonly steps: RequestSteps;
+  readonly locks: PartitionLocks;
+  readonly resolver: Resolver;
+  /** Returns whether this primary coordinates the attempt, and may still send its decision. */
+  readonly isRunning: (id: string) => boolean;
+}
+
+export function asWrite(key: Uint8Array, { writes, events, mayUseReserve }: Effects): RequestOf<'transaction'> {
+  const write = { type: 'transaction', key, unchanged: [], requests: writes, events } as const;
+  return mayUseReserve ? { ...write, mayUseReserve } : write;
+}
+
+/** Sends a response that needs neither a commit nor the lease. */
+export function reply(pending: PendingRequest, response: ByteWriter): void {
+  pending.done({ type: 'transaction', replies: [], encodedReply: response.written() });
+}
+
+export function refuse(pending: PendingRequest): void {
+  reply(pending, beginResponse('no'));
+}
+
+/** Sends a response like `Serving.respond`. */
+export function respondAfter(
+  service: Serving,
+  pending: PendingRequest,
+  response: ByteWriter,
+  index: number,
+  hasCommand: boolean,
+): void {
+  if (hasCommand && index > 0) pending.mayHaveApplied = true;
+  service.respond(pending, { type: 'transaction', replies: [], encodedReply: response.written() }, index, hasCommand);
+}

@@ -1,0 +1,197 @@
+/**
+ * Runs one attempt of a staged batch at the primary of its home partition (docs/internals/staged-batches.md). It is a
+ * two-phase commit in which locking and preparing take many messages, and home is a participant like any other.
+ */
+import { assert } from '../../../base/assert.js';
+import type { ByteReader } from '../../../base/byte-reader.js';
+import { ByteWriter } from '../../../base/byte-writer.js';
+import { DcacheError } from '../../../base/errors.js';
+import { groupsOf } from '../../../base/groups.js';
+import { LIMITS } from '../../../base/limits.js';
+import { forEachPaced, type Paced } from '../../../base/paced.js';
+import { slotOf } from '../../../cluster/slots.js';
+import { NO_EFFECTS } from '../../../store/log/effects.js';
+import { requestBytes } from '../../../store/request-sizes.js';
+import type { GetRequest, KeyRequest, ReadReply } from '../../../store/requests.js';
+import type { ScriptAnswer, ScriptedTransaction } from '../../../store/scripts.js';
+import type { PlannedPiece } from '../../../store/staged/pieces.js';
+import { type BatchEffects, planBatch, type StepSizes } from '../../../store/staged/plan-batch.js';
+import { splitStagedProgram } from '../../../store/staged/staged-program.js';
+import { type KeySnapshot, readSnapshot } from '../../data/key-snapshots.js';
+import type { TransactionGate } from '../../data/transaction-gate.js';
+import { Conflict, inSlices, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
+import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';
+import { Attempt, type AttemptDeps, isWritten, type Part, settleAll } from './attempt.js';
+import type { BatchReads } from './batch-reads.js';
+import { replyForCoordinator, snapshotForCoordinator, storedForOwner, writeForOwner } from './clock-skew.js';
+
+const READS_PER_MESSAGE = 512;
+const POLL_MS = 50;
+
+export interface StagedAttemptDeps extends AttemptDeps {
+  readonly local: BatchReads;
+  readonly sizes: StepSizes;
+  readonly gate: TransactionGate;
+  /** See `copyHorizonMs`. */
+  readonly horizonMs: number;
+}
+
+export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySource {
+  private readonly pieces = new Map<Part, Iterable<PlannedPiece>>();
+  private readonly homeNumber = this.deps.routes.numberOf(this.deps.homeKey);
+
+  override async execute([request]: readonly ScriptedTransaction[]): Promise<readonly ScriptAnswer[]> {
+    assert(request !== undefined, 'an attempt has a program');
+    const { homeKey, gate } = this.deps;
+    // Contenders queue at the home partition, and its grant lets local keys be locked without messages.
+    await this.requestLocks(this.home, [{ type: 'inspect', key: homeKey }]);
+    const { keys: declared, program } = await inSlices(this, splitStagedProgram(request.script.program));
+    const slot = slotOf(homeKey);
+    const outcome = await runStaged({
+      ...this.deps,
+      source: this,
+      script: { ...request.script, program },
+      declared,
+      isHere: (key, isCluster) => !isCluster || slotOf(key) === slot,
+    });
+    if (!outcome.isStopped) await inSlices(this, this.plan(outcome));
+    // It waits before any piece is staged, because whatever it waits for may be waiting for those to go.
+    await settleAll([...this.pieces.keys()].map((part) => this.untilAdmitted(part)));
+    if (this.hasWrites) await gate.untilOpen();
+    return [{ encodedReply: outcome.encodedReply, isStopped: outcome.isStopped }];
+  }
+
+  override async prepare(): Promise<void> {
+    const { id } = this.deps;
+    let hasFailed = false;
+    const vote = async (part: Part): Promise<void> => {
+      const { token } = part;
+      for (const piece of this.pieces.get(part) ?? []) {
+        if (hasFailed) return;
+        await this.ask(part, { type: 'stage', id, token, piece });
+        await this.pause();
+      }
+      if (this.pieces.has(part) || (part === this.home && this.hasWrites)) return;
+      await this.ask(part, { type: 'validate', id, token });
+      part.isOpen = false;
+    };
+    const giveUp = (error: unknown): never => {
+      hasFailed = true;
+      throw error;
+    };
+    await settleAll([...this.parts.values()].map((part) => vote(part).catch(giveUp)));
+  }
+
+  override async decide(): Promise<void> {
+    const { home } = this;
+    const participants = [...this.pieces.keys()].map(({ key }) => key);
+    await this.ask(home, { type: 'decide', id: this.deps.id, token: home.token, effects: NO_EFFECTS, participants });
+  }
+
+  isLocal(key: Uint8Array): boolean {
+    return this.isHome(key) && this.deps.local.hasAllSegments;
+  }
+
+  tryLock(key: Uint8Array): KeySnapshot | null | undefined {
+    const { local, id, horizonMs } = this.deps;
+    return this.isHome(key) ? local.tryLock(id, key, horizonMs) : undefined;
+  }
+
+  tryRead(read: GetRequest): ReadReply | undefined {
+    return this.isHome(read.key) ? this.deps.local.tryRead(this.deps.id, read) : undefined;
+  }
+
+  async fetch(reads: readonly StagedRead[], receiver: ReadReceiver): Promise<void> {
+    await settleAll([...this.byPart(reads)].map(([part, own]) => this.fetchFrom(part, own, receiver)));
+  }
+
+  override async pause(): Promise<void> {
+    await super.pause();
+    if (this.home.isOpen && !this.deps.local.isGranted(this.deps.id)) throw new Conflict();
+  }
+
+  private isHome(key: Uint8Array): boolean {
+    return this.deps.routes.numberOf(key) === this.homeNumber;
+  }
+
+  /** A response answers as many of the first reads as fit (batch-reads.ts). */
+  private async fetchFrom(part: Part, all: readonly StagedRead[], receiver: ReadReceiver): Promise<void> {
+    for (let reads of groupsOf(all, READS_PER_MESSAGE, LIMITS.valuePieceBytes, requestBytes)) {
+      while (reads.length > 0) {
+        const body = await this.requestLocks(part, reads);
+        let answered = 0;
+        for (const read of reads) {
+          if (body.remaining === 0) break;
+          answered++;
+          if (read.type === 'get') await this.receiveValue(part, read, body, receiver);
+          else {
+            const found = readSnapshot(body);
+            receiver.onLocked(read.key, found === undefined ? null : snapshotForCoordinator(found, part.skewMs));
+          }
+        }
+        reads = reads.slice(answered);
+        await this.pause();
+      }
+    }
+  }
+
+  private async receiveValue(part: Part, read: GetRequest, body: ByteReader, receiver: ReadReceiver): Promise<void> {
+    const version = body.varint();
+    if (version === 0) return receiver.onTooLarge(read);
+    const totalBytes = body.varint();
+    let value = body.lengthAndBytes();
+    if (value.length < totalBytes) {
+      const writer = new ByteWriter(totalBytes).raw(value);
+      while (writer.length < totalBytes) {
+        const rest = await this.ask(part, { type: 'rest', id: this.deps.id, token: part.token, offset: writer.length });
+        writer.raw(rest.body.lengthAndBytes());
+      }
+      value = writer.written();
+    }
+    receiver.onValue(read, { type: 'get', value: replyForCoordinator(read, value, part.skewMs), version });
+  }
+
+  /** Keeps its other locks while it waits for an older batch. */
+  protected override async requestLocks(part: Part, reads: readonly KeyRequest[]): Promise<ByteReader> {
+    for (; ; await super.pause()) {
+      try {
+        return await super.requestLocks(part, reads, this.deps.horizonMs);
+      } catch (error) {
+        if (!(error instanceof DcacheError && error.code === 'KEY_LOCKED')) throw error;
+      }
+    }
+  }
+
+  /** Its messages are small, except for a read that names one large member. */
+  protected override checkSize(): void {}
+
+  private async untilAdmitted(part: Part): Promise<void> {
+    const { id, scheduler } = this.deps;
+    while ((await this.ask(part, { type: 'admit', id, token: part.token })).body.uint8() === 0) {
+      await new Promise<void>((resolve) => scheduler.after(POLL_MS, resolve));
+      await this.pause();
+    }
+  }
+
+  private *plan({ writes, events = [], growth, stored, mayUseReserve }: StagedOutcome): Paced<void> {
+    const growthOf = new Map<Part, number>();
+    yield* forEachPaced(writes, (write) => {
+      const part = this.partOf(write.key);
+      part.writes.push(writeForOwner(write, part.skewMs));
+    });
+    yield* forEachPaced(events, (event) => this.partOf(event.key).events.push(event));
+    yield* forEachPaced(growth, ({ key, bytes }) => {
+      const part = this.partOf(key);
+      growthOf.set(part, (growthOf.get(part) ?? 0) + withKeyOverhead(bytes));
+    });
+    for (const part of [...this.parts.values()].filter(isWritten)) {
+      const effects: BatchEffects = {
+        ...part,
+        mayUseReserve: mayUseReserve === true,
+        growthBytes: growthOf.get(part) ?? 0,
+        stored: (name) => storedForOwner(stored(name), part.skewMs),
+      };
+      this.pieces.set(part, yield* planBatch(effects, this.deps.sizes));
+    }
+  }
+}

@@ -1,0 +1,338 @@
+/**
+ * Runs staged batches on the leader in raft mode, and finishes those that earlier leaders have left
+ * (docs/internals/staged-batches.md).
+ */
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { errorFields, type Logger } from '../../base/log.js';
+import { forEachPaced, ITEMS_A_PIECE } from '../../base/paced.js';
+import type { LoggedWrite } from '../../store/log/logged-writes.js';
+import { noScripts, type ScriptEngine } from '../../store/scripts.js';
+import { type BatchWrite, usesKey } from '../../store/staged/logged-batches.js';
+import { decodePiece, type PlannedPiece } from '../../store/staged/pieces.js';
+import { planBatch, type StepSizes } from '../../store/staged/plan-batch.js';
+import { splitStagedProgram } from '../../store/staged/staged-program.js';
+import type { KvStore } from '../../store/store.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { type KeySnapshot, snapshotOf, type SnapshotReader } from '../data/key-snapshots.js';
+import type { PendingRequest } from '../data/pending-request.js';
+import type { Scheduler } from '../runtime/scheduler.js';
+import { Conflict, copyHorizonMs, inSlices, type KeySource } from '../staged/key-source.js';
+import { runStaged, withKeyOverhead } from '../staged/run-staged.js';
+import type { LeaderLocks, LockHolder } from './leader-locks.js';
+import { LockWaiters } from './lock-waiters.js';
+import { type PendingScript, scriptReply } from './unlogged-scripts.js';
+import type { EntryOutcome, WritePath } from './write-path.js';
+
+/** Each program may hold much memory, so only this many run at a time. */
+const MAX_PROGRAMS = 8;
+const ENTRY_TIMEOUT_MS = 2 * LIMITS.defaultRequestTimeoutMs;
+const RETRY_MS = 20;
+
+export interface StagedPathDeps {
+  readonly engine: ScriptEngine | undefined;
+  readonly store: KvStore;
+  readonly locks: LeaderLocks;
+  readonly writes: WritePath;
+  readonly scheduler: Scheduler;
+  readonly sizes: StepSizes;
+  readonly watch: KeyWatch | undefined;
+  readonly logger: Logger;
+  leads(): boolean;
+  /** Returns this leader's term once it has applied all entries of earlier ones, and otherwise 0. */
+  term(): number;
+  isWithinEntry(): boolean;
+  readTimeMs(): number;
+  /** Returns whether a backup is waiting for a moment without batches. */
+  defersBatches(): boolean;
+  /** Returns the writes that compress the values of these keys. */
+  repack(keys: readonly Uint8Array[]): readonly LoggedWrite[];
+  route(pending: PendingRequest): void;
+  flushLater(): void;
+}
+
+interface Running {
+  readonly pending: PendingScript;
+  readonly holder: LockHolder;
+  readonly term: number;
+}
+
+export class StagedPath {
+  /** The writes and scripts that wait for locks. */
+  readonly waiters = new LockWaiters();
+  private readonly deps: StagedPathDeps;
+  private queue: PendingScript[] = [];
+  /** The flushes that have begun or wait. No program starts meanwhile. */
+  private flushes: PendingRequest[] = [];
+  /** The ids of the batches that this node is applying. */
+  private readonly applying = new Set<string>();
+  private sleepers: (() => void)[] = [];
+  /** While it is positive, requests that have waited for a lock are on their way to the log, and programs wait. */
+  private yielding = 0;
+  private lastBatch = 0;
+
+  constructor(deps: StagedPathDeps) {
+    this.deps = deps;
+  }
+
+  /** @param pending A staged program with a confirmed read index. */
+  add(pending: PendingScript): void {
+    this.queue.push(pending);
+    this.onProgress();
+  }
+
+  /** Returns whether a write or script has been parked, because it names a locked key. */
+  holdsUp(pending: PendingRequest): boolean {
+    const { locks } = this.deps;
+    const { request } = pending;
+    if (request.type === 'flush')
+      this.flushes = [...this.flushes.filter((each) => !each.settled && each !== pending), pending];
+    if (locks.isEmpty || !usesKey(request, (key) => locks.isLocked(key))) return false;
+    this.waiters.add(pending);
+    return true;
+  }
+
+  /** Call it when entries have been applied, and periodically. */
+  onProgress(): void {
+    const { deps } = this;
+    const { locks, store } = deps;
+    if (locks.isEmpty && this.queue.length === 0 && this.waiters.isEmpty) return;
+    this.wakeSleepers();
+    if (!deps.leads() || locks.isEmpty) this.releaseWaiters();
+    if (!deps.leads()) for (const pending of this.queue.splice(0)) if (!pending.settled) deps.route(pending);
+    const term = deps.term();
+    if (term === 0) return;
+    for (const [id, { isResolved }] of store.batches.all) {
+      const isOrphan = ![...locks.holders].some(({ batch }) => batch === id);
+      if ((isResolved || isOrphan) && !this.applying.has(id)) void this.finish(id, term);
+    }
+    while (locks.holders.size < MAX_PROGRAMS && this.flushes.every(({ settled }) => settled)) {
+      const pending = this.queue.shift();
+      if (pending === undefined) return;
+      void this.complete({ pending, holder: locks.open(), term });
+    }
+  }
+
+  /** Settles the request, or returns it to the router. Never rejects. */
+  private async complete(running: Running): Promise<void> {
+    const { scheduler, locks, logger } = this.deps;
+    const { pending, holder } = running;
+    for (let failedMs: number | undefined; this.isWanted(running);) {
+      const startMs = scheduler.nowMs();
+      try {
+        pending.done(scriptReply(await this.attempt(running, copyHorizonMs(failedMs))));
+      } catch (error) {
+        const failure = error instanceof Conflict ? undefined : asDcacheError(error);
+        if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a staged batch failed');
+        if (failure !== undefined) pending.failed(failure);
+        failedMs = scheduler.nowMs() - startMs;
+        holder.batch = undefined;
+        if (holder.isWounded) this.releaseWaiters();
+        if (failure === undefined) await this.sleep(RETRY_MS);
+      }
+    }
+    locks.release(holder);
+    this.releaseWaiters();
+    scheduler.soon(() => {
+      if (!pending.settled) this.deps.route(pending);
+      this.onProgress();
+    });
+  }
+
+  /** Returns the program's reply. Rejects with a Conflict if it may be repeated. */
+  private async attempt(running: Running, horizonMs: number): Promise<Uint8Array> {
+    const { engine, store, writes, sizes } = this.deps;
+    const { pending, holder } = running;
+    if (engine === undefined) throw noScripts();
+    const { script } = pending.request;
+    const source = this.sourceFor(running, horizonMs);
+    holder.isWounded = false;
+    const { keys: declared, program } = await inSlices(source, splitStagedProgram(script.program));
+    await this.lockAll(running, declared, source);
+    if (writes.hasQueue || writes.isInProgress) await this.log([]);
+    await this.until(running, () => !this.deps.isWithinEntry());
+    holder.isOvertaken = false;
+    const wallMs = (): number => this.deps.readTimeMs() - store.clockOffsetMs;
+    const seed = wallMs() * 1024 + (holder.serial % 1024);
+    // An overtaken run goes on to its end, so that the next one begins with all its keys locked.
+    const outcome = await runStaged({
+      engine,
+      source,
+      script: { ...script, program },
+      declared,
+      seed,
+      wallMs,
+      horizonMs,
+    });
+    const { encodedReply, isStopped, events = [] } = outcome;
+    if (isStopped) return encodedReply;
+    await this.validate(running);
+    if (outcome.writes.length + events.length === 0) return encodedReply;
+    let growthBytes = 0;
+    await inSlices(
+      source,
+      forEachPaced(outcome.growth, ({ bytes }) => (growthBytes += withKeyOverhead(bytes))),
+    );
+    const effects = { ...outcome, events, growthBytes, mayUseReserve: outcome.mayUseReserve === true };
+    await this.commit(running, await inSlices(source, planBatch(effects, sizes)));
+    return encodedReply;
+  }
+
+  private async commit(running: Running, pieces: Iterable<PlannedPiece>): Promise<void> {
+    const { pending, holder, term } = running;
+    await this.until(running, () => !this.deps.defersBatches());
+    const batch = (holder.batch = `${term}.${++this.lastBatch}`);
+    for (const piece of pieces) {
+      requireDone(await this.log([{ type: 'stage', batch, piece }]));
+      await this.validate(running);
+    }
+    pending.mayHaveApplied = true;
+    const outcome = await this.log([{ type: 'resolve', batch, commits: true }]);
+    if (outcome === 'unknown')
+      throw new DcacheError(
+        'OUTCOME_UNKNOWN',
+        'the commit was not replicated in time; the write may or may not have been applied',
+      );
+    pending.mayHaveApplied = isDone(outcome);
+    requireDone(outcome);
+    this.onProgress();
+    // The reply follows the invalidations and events, unless another leader applies the steps.
+    while (this.deps.store.batches.all.has(batch) && this.isWanted(running)) await this.nextProgress();
+  }
+
+  /** Applies a batch, after aborting it unless it has an outcome. Never rejects. */
+  private async finish(id: string, term: number): Promise<void> {
+    const { deps } = this;
+    let repacks: readonly LoggedWrite[] = [];
+    this.applying.add(id);
+    for (
+      let batch = deps.store.batches.all.get(id);
+      batch !== undefined && deps.term() === term;
+      batch = deps.store.batches.all.get(id)
+    ) {
+      const piece = batch.state === 'committed' ? batch.pieces.get(batch.first) : undefined;
+      const write: BatchWrite = batch.isResolved
+        ? { type: 'step', batch: id }
+        : { type: 'resolve', batch: id, commits: false };
+      const outcome = await this.log([write, ...repacks]);
+      if (typeof outcome === 'string') await this.sleep(RETRY_MS);
+      else if (outcome?.type === 'rejected')
+        deps.logger.error({ reason: outcome.message }, 'a key of a staged batch was dropped');
+      // Pieces are not compressed, because their dictionary could be dropped before they are applied.
+      repacks = piece === undefined || deps.term() !== term ? [] : deps.repack(decodePiece(piece).keys);
+    }
+    if (repacks.length > 0) void this.log(repacks);
+    this.applying.delete(id);
+    this.releaseWaiters();
+  }
+
+  private sourceFor(running: Running, horizonMs: number): KeySource {
+    const { store, locks, watch, scheduler } = this.deps;
+    const reader: SnapshotReader = {
+      read: (read, atMs) => store.read(read, atMs),
+      segmentsNeeded: () => [],
+      isAboutLost: () => false,
+    };
+    const nowMs = this.deps.readTimeMs();
+    const describe = (key: Uint8Array): KeySnapshot | null =>
+      snapshotOf(reader, key, { nowMs, mostBytes: 0, horizonMs, takers: watch?.takersOf(key) ?? 0 }) ?? null;
+    const source: KeySource = {
+      areTogether: () => true,
+      skewOf: () => 0,
+      isLocal: () => true,
+      tryLock: (key) => (locks.tryLock(running.holder, key) ? describe(key) : undefined),
+      tryRead: (read) => store.read(read, nowMs),
+      pause: async () => {
+        await new Promise<void>((resolve) => scheduler.nextIteration(resolve));
+        this.check(running);
+      },
+      fetch: async (reads, receiver) => {
+        await this.lockAll(
+          running,
+          reads.map(({ key }) => key),
+          source,
+        );
+        for (const read of reads) if (read.type === 'inspect') receiver.onLocked(read.key, describe(read.key));
+        for (const read of reads.filter((each) => each.type === 'get')) {
+          const reply = store.read(read, nowMs);
+          if (reply.type === 'get') receiver.onValue(read, reply);
+          else if (reply.type === 'rejected' && reply.code === 'VALUE_TOO_LARGE') receiver.onTooLarge(read);
+          else throw new Conflict();
+          await source.pause();
+        }
+      },
+    };
+    return source;
+  }
+
+  private async lockAll(running: Running, keys: readonly Uint8Array[], source: KeySource): Promise<void> {
+    const tryLock = (key: Uint8Array): boolean => this.yielding === 0 && this.deps.locks.tryLock(running.holder, key);
+    for (const [i, key] of keys.entries()) {
+      if (i % ITEMS_A_PIECE === 0) await source.pause();
+      if (!tryLock(key)) await this.until(running, () => tryLock(key));
+    }
+  }
+
+  /** Rejects with a Conflict unless the program's reads still hold (I51). */
+  private async validate(running: Running): Promise<void> {
+    await this.until(running, () => !this.deps.isWithinEntry());
+    if (running.holder.isOvertaken) throw new Conflict();
+  }
+
+  private isWanted({ pending, term }: Running): boolean {
+    return !pending.settled && this.deps.term() === term;
+  }
+
+  private check(running: Running): void {
+    if (running.holder.isWounded || !this.isWanted(running)) throw new Conflict();
+  }
+
+  private async until(running: Running, holds: () => boolean): Promise<void> {
+    for (this.check(running); !holds(); this.check(running)) await this.nextProgress();
+  }
+
+  private nextProgress(): Promise<void> {
+    return new Promise((resolve) => this.sleepers.push(resolve));
+  }
+
+  private wakeSleepers(): void {
+    for (const resume of this.sleepers.splice(0)) resume();
+  }
+
+  private sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.deps.scheduler.after(delayMs, resolve));
+  }
+
+  /** Lets the waiting requests go before any program takes another lock (I55). */
+  private releaseWaiters(): void {
+    const waiting = this.waiters.take();
+    for (const pending of waiting) this.deps.route(pending);
+    if (waiting.length === 0 || this.deps.term() === 0) return;
+    this.yielding++;
+    void this.log([]).then(() => {
+      this.yielding--;
+      this.wakeSleepers();
+    });
+  }
+
+  /** Logs an entry behind all queued writes, and returns the outcome of its first write. */
+  private log(writes: readonly LoggedWrite[]): Promise<EntryOutcome> {
+    return new Promise((resolve) => {
+      const cancel = this.deps.scheduler.after(ENTRY_TIMEOUT_MS, () => resolve('unknown'));
+      this.deps.writes.addEntry(writes, (outcome) => {
+        cancel();
+        resolve(outcome);
+      });
+      this.deps.flushLater();
+    });
+  }
+}
+
+function isDone(outcome: EntryOutcome): boolean {
+  return typeof outcome === 'object' && outcome.type === 'transaction' && outcome.replies !== null;
+}
+
+function requireDone(outcome: EntryOutcome): void {
+  if (typeof outcome === 'object' && outcome.type === 'rejected') throw new DcacheError(outcome.code, outcome.message);
+  if (!isDone(outcome)) throw new Conflict();
+}

@@ -1,0 +1,46 @@
+/** Defines how a staged program locks and reads keys. Each mode implements it. */
+import type { Paced } from '../../base/paced.js';
+import type { ReadKey, RemoteKeys } from '../../store/overlay/overlay-key.js';
+import type { GetReply, GetRequest, ReadReply } from '../../store/requests.js';
+import type { KeySnapshot } from '../data/key-snapshots.js';
+
+/** Signals that an attempt has lost a lock or seen a key change. It has had no effect. */
+export class Conflict extends Error {}
+
+/** An inspect locks its key. A get is for a key that is locked. */
+export type StagedRead = Parameters<ReadKey>[0];
+
+export interface ReadReceiver {
+  /** @param snapshot Null for a missing key. */
+  onLocked(key: Uint8Array, snapshot: KeySnapshot | null): void;
+  /** @throws Conflict if the key has expired, or has been evicted or changed. */
+  onValue(read: GetRequest, reply: GetReply): void;
+  onTooLarge(read: GetRequest): void;
+}
+
+export interface KeySource extends Pick<RemoteKeys, 'areTogether' | 'skewOf'> {
+  /** Returns whether the key's value can usually be read in place. */
+  isLocal(key: Uint8Array): boolean;
+  /** Locks a local key, and returns it as `onLocked` would get it. Returns undefined if that needs `fetch`. */
+  tryLock(key: Uint8Array): KeySnapshot | null | undefined;
+  /** Reads a locked key in place. Returns undefined if that needs `fetch`. */
+  tryRead(read: GetRequest): ReadReply | undefined;
+  /** Answers each read once. It and `pause` reject with a Conflict once the attempt cannot succeed. */
+  fetch(reads: readonly StagedRead[], receiver: ReadReceiver): Promise<void>;
+  /** Lets other requests run. */
+  pause(): Promise<void>;
+}
+
+export async function inSlices<Result>(source: Pick<KeySource, 'pause'>, work: Paced<Result>): Promise<Result> {
+  let next = work.next();
+  for (; next.done !== true; next = work.next()) await source.pause();
+  return next.value;
+}
+
+/**
+ * Returns the TTL up to which an attempt copies the keys that it locks, because they may expire before it ends (I54 c).
+ * @param failedMs The duration of the previous attempt, if any.
+ */
+export function copyHorizonMs(failedMs: number | undefined): number {
+  return failedMs === undefined ? 0 : Math.ceil(1_000 + 4 * failedMs);
+}

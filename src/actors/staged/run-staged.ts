@@ -1,0 +1,121 @@
+/** Runs a staged program in time slices, in either mode, until one run has had all its data. */
+import { toLatin1 } from '../../base/bytes.js';
+import { forEachPaced } from '../../base/paced.js';
+import { Prng } from '../../base/prng.js';
+import { fieldsIn } from '../../store/hashes/fields.js';
+import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
+import { isStorableKey } from '../../store/request-checks.js';
+import { ALWAYS, FOREVER, type KeyRequest, type Script } from '../../store/requests.js';
+import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../store/scripts.js';
+import type { BatchEffects, StoredKey } from '../../store/staged/plan-batch.js';
+import { inSlices, type KeySource } from './key-source.js';
+import type { StagedKey } from './staged-key.js';
+import { StagedKeys } from './staged-keys.js';
+
+/** A time slice costs about as much as fetching this many bytes. */
+const SLICE_BYTES = 128 * 1024;
+/** A run that has guessed goes on while it finds more to fetch, but a wrong guess may have put it in an endless loop. */
+const MAX_IDLE_SLICES = 16;
+const WAITS_FACTOR = 4;
+/** The approximate size of a record's header and index entry. */
+const KEY_OVERHEAD_BYTES = 24;
+
+export interface StagedRunDeps {
+  readonly engine: ScriptEngine;
+  readonly source: KeySource;
+  readonly script: Script;
+  readonly declared: readonly Uint8Array[];
+  readonly isHere?: BuiltKeys;
+  /** Makes random choices the same in each run. */
+  readonly seed: number;
+  readonly wallMs: () => number;
+  /** See `copyHorizonMs`. */
+  readonly horizonMs: number;
+}
+
+export interface StagedOutcome extends StagedResult, Pick<BatchEffects, 'stored'> {}
+
+/** Rejects with a Conflict or a DcacheError, and has then had no effect. */
+export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
+  const { source, declared, horizonMs } = deps;
+  const keys = new StagedKeys(source);
+  await inSlices(
+    source,
+    forEachPaced(declared, (key) => isStorableKey(key) && keys.want(key)),
+  );
+  await keys.fetch();
+  const nowMs = deps.wallMs();
+  const program = deps.engine.openStaged(deps.script, declared);
+  try {
+    for (let allowance = 0; ; await source.pause()) {
+      const waits = { left: allowance };
+      const result = await runOnce(deps, program, keys, nowMs, waits);
+      const copiesUntilMs = horizonMs > 0 ? deps.wallMs() + horizonMs : 0;
+      if (result !== undefined) return { ...result, stored: (name) => storedKey(keys.find(name), copiesUntilMs) };
+      if (waits.left === 0) allowance = WAITS_FACTOR * Math.max(1, allowance);
+    }
+  } finally {
+    program.end();
+  }
+}
+
+/** Returns what an entry of `StagedResult.growth` adds to the size of a store. */
+export function withKeyOverhead(growthBytes: number): number {
+  return growthBytes + Math.max(-KEY_OVERHEAD_BYTES, Math.min(KEY_OVERHEAD_BYTES, 2 * growthBytes));
+}
+
+/**
+ * Returns undefined if the run has lacked something, which has then been fetched.
+ * @param waits How often it may wait for the keys of a command instead of guessing.
+ */
+async function runOnce(
+  { source, seed, isHere }: StagedRunDeps,
+  program: StagedProgram,
+  keys: StagedKeys,
+  nowMs: number,
+  waits: { left: number },
+): Promise<StagedResult | undefined> {
+  const prng = new Prng(seed);
+  const isGuessing = (): boolean => keys.hasGuessed || keys.isRunInvalid;
+  const remote: RemoteKeys = {
+    random: () => prng.uint32() / 2 ** 32,
+    isGuessing,
+    areTogether: (a, b) => source.areTogether(a, b),
+    skewOf: (key) => source.skewOf(key),
+    takersOf: (key) => keys.find(toLatin1(key))?.snapshot.takers ?? 0,
+    prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
+  };
+  keys.isRunInvalid = false;
+  const slices = program.run(keys.read, nowMs, remote, isHere);
+  for (let idleSlices = 0; ;) {
+    const { missCount } = keys;
+    const { value: result } = slices.next();
+    const isWaiting = keys.hasMisses && !isGuessing();
+    if (isWaiting) waits.left--;
+    else keys.costBytes += SLICE_BYTES;
+    idleSlices = isGuessing() && keys.missCount === missCount ? idleSlices + 1 : 0;
+    if (result === undefined && !isWaiting && idleSlices < MAX_IDLE_SLICES) {
+      await source.pause();
+      continue;
+    }
+    await keys.fetch();
+    if (keys.isRunInvalid) return undefined;
+    if (result !== undefined) return result;
+  }
+}
+
+function storedKey(known: StagedKey | undefined, copiesUntilMs: number): StoredKey | undefined {
+  if (known === undefined) return undefined;
+  const { key } = known;
+  const { version, expiresAtMs, valueBytes, of, content, isWhole } = known.snapshot;
+  const recreate = (): readonly KeyRequest[] =>
+    of === undefined
+      ? [{ type: 'set', key, value: content, lifetime: FOREVER, condition: ALWAYS, returnOld: false }]
+      : [
+          { type: 'delete', key, condition: ALWAYS },
+          { type: 'change-hash', key, change: { type: 'set', fields: fieldsIn(content), of } },
+        ];
+  // An edit would do nothing to the copy of a hash whose fields have all expired.
+  const isCopied = isWhole && (expiresAtMs ?? Infinity) <= copiesUntilMs && (of === undefined || content.length > 0);
+  return { key, version, expiresAtMs, valueBytes, recreate: isCopied ? recreate : undefined };
+}

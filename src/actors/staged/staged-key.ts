@@ -1,0 +1,162 @@
+/**
+ * Holds what a staged program has fetched of one key. It fetches in parts of bounded size, and more with each round
+ * trip (docs/internals/staged-batches.md#reading).
+ */
+import { assert } from '../../base/assert.js';
+import { ByteReader } from '../../base/byte-reader.js';
+import { ByteWriter } from '../../base/byte-writer.js';
+import { fromLatin1 } from '../../base/bytes.js';
+import { groupsOf } from '../../base/groups.js';
+import type { LargeMap } from '../../base/large-map.js';
+import { LIMITS } from '../../base/limits.js';
+import { pageTagOf } from '../../store/hashes/bucket-tables.js';
+import { encodeFields, type Field, fieldsIn } from '../../store/hashes/fields.js';
+import { encodeAny } from '../../store/hashes/hash-answers.js';
+import type { GetRequest } from '../../store/requests.js';
+import { describeRead, FetchedKey } from '../data/fetched-keys.js';
+import { wholeRead } from '../data/key-snapshots.js';
+
+const PART_BYTES = LIMITS.valuePieceBytes;
+const FIELDS_PER_PAGE = 2_000;
+const MAX_NAMES = 256;
+const MAX_READ_AHEAD = 16_384;
+const SAMPLE_FIELDS = 8;
+
+/** A value that is being fetched whole. */
+interface Download {
+  readonly writer: ByteWriter;
+  /** The read that comes next, or is in flight. */
+  read: GetRequest;
+}
+
+export class StagedKey extends FetchedKey {
+  private download: Download | undefined;
+  /** All fields of a collection that was downloaded. */
+  private all: Field[] | undefined;
+  /** The reads that follow from replies. */
+  private followUps: GetRequest[] | undefined;
+  private scanPagesAhead = 0;
+
+  get isWhole(): boolean {
+    return this.whole !== undefined || this.download !== undefined;
+  }
+
+  override get hasMisses(): boolean {
+    return super.hasMisses || this.followUps !== undefined;
+  }
+
+  /** Whether the program has asked for the whole value. */
+  get needsWhole(): boolean {
+    return this.wantedReads?.has(describeRead(wholeRead(this.key, this.snapshot.of))) === true;
+  }
+
+  /** Returns whether it is cheaper to fetch the whole value than to go on at this cost for each miss. */
+  isWorthWhole(costBytes: number): boolean {
+    const { valueBytes, fieldCount } = this.snapshot;
+    if (this.wantedFields !== undefined && 4 * this.wantedFields.size >= fieldCount) return true;
+    return this.roundTrips > 0 && valueBytes <= costBytes;
+  }
+
+  override answer(request: GetRequest): Uint8Array | undefined {
+    const { hash } = request;
+    const { all, whole } = this;
+    if (hash?.type === 'some' && whole !== undefined && all !== undefined && all.length > SAMPLE_FIELDS)
+      return encodeFields(
+        Array.from({ length: SAMPLE_FIELDS }, (_, i) => all[(hash.at + i) % all.length] ?? []).flat(),
+      );
+    if (hash?.type !== 'any') return super.answer(request);
+    const value = super.answer(wholeRead(this.key, this.snapshot.of));
+    return value && encodeAny(this.snapshot.of, value);
+  }
+
+  wantWhole(): void {
+    const { valueBytes, of } = this.snapshot;
+    const read = valueBytes <= PART_BYTES / 8 ? wholeRead(this.key, of) : this.partAt(0);
+    this.download = { writer: new ByteWriter(valueBytes), read };
+    this.followUp(read);
+  }
+
+  /** Yields the reads for all misses so far. Their replies may lead to more. */
+  *reads(): Generator<GetRequest, void> {
+    const { key, wantedFields, wantedReads, followUps = [] } = this;
+    const { of, valueBytes, fieldCount } = this.snapshot;
+    this.wantedFields = this.wantedReads = this.followUps = undefined;
+    yield* followUps;
+    if ((wantedFields ?? wantedReads) === undefined) return;
+    const ahead = Math.min(2 ** this.roundTrips++ - 1, MAX_READ_AHEAD);
+    this.scanPagesAhead = ahead;
+    for (const read of wantedReads?.values() ?? []) if (!this.isWhole || read.hash?.type === 'page') yield read;
+    if (of === undefined || wantedFields === undefined || this.isWhole) return;
+    const averageBytes = valueBytes / fieldCount;
+    const maxPages = of === 'hash' || of === 'set' ? 0 : Math.min(ahead, (32 * PART_BYTES) / averageBytes);
+    const wanted = this.withNeighbours(wantedFields, maxPages);
+    for (const names of groupsOf(wanted, MAX_NAMES, PART_BYTES, ({ length }) => length + averageBytes))
+      yield { type: 'get', key, hash: { type: 'fields', names, of } };
+  }
+
+  override onReply(request: GetRequest, value: Uint8Array): boolean {
+    const { hash } = request;
+    if (request === this.download?.read) {
+      this.onPart(this.download, value);
+      return false;
+    }
+    const next = hash?.type === 'page' && this.scanPagesAhead-- > 0 ? new ByteReader(value).varint() : 0;
+    if (hash?.type === 'page' && next > 0) this.followUp({ ...request, hash: { ...hash, from: next } });
+    return super.onReply(request, value);
+  }
+
+  /** Halves a read of fields that the owner cannot answer at once. */
+  onTooLarge(request: GetRequest): void {
+    const { hash } = request;
+    assert(hash?.type === 'fields' && hash.names.length > 1, 'only a read of several fields is too large');
+    const half = hash.names.length >> 1;
+    for (const names of [hash.names.slice(0, half), hash.names.slice(half)])
+      this.followUp({ ...request, hash: { ...hash, names } });
+  }
+
+  private onPart(download: Download, value: Uint8Array): void {
+    const { writer, read } = download;
+    const { of, valueBytes } = this.snapshot;
+    const reader = new ByteReader(value);
+    const start = writer.length;
+    let next = read.hash?.type === 'page' ? reader.varint() : 0;
+    writer.raw(reader.raw(reader.remaining));
+    if (of === undefined) next = writer.length < valueBytes ? writer.length : 0;
+    else {
+      const fields = fieldsIn(writer.written().subarray(start));
+      this.addFields(fields);
+      for (const field of fields) (this.all ??= []).push(field);
+    }
+    if (next > 0) return this.followUp((download.read = this.partAt(next)));
+    this.whole = writer.written();
+    this.download = undefined;
+  }
+
+  /** @param from An offset in a string, or a scan position in a collection. */
+  private partAt(from: number): GetRequest {
+    const { key } = this;
+    const { of } = this.snapshot;
+    if (of === undefined) return { type: 'get', key, range: { first: from, last: from + PART_BYTES - 1 } };
+    return { type: 'get', key, hash: { type: 'page', from, limit: FIELDS_PER_PAGE, of } };
+  }
+
+  private followUp(read: GetRequest): void {
+    (this.followUps ??= []).push(read);
+  }
+
+  /** Pages are numbered as they are created, so those around the first missing one usually hold the adjacent elements. */
+  private *withNeighbours(wanted: LargeMap<Uint8Array>, maxPages: number): Generator<Uint8Array, void> {
+    let page: string | undefined;
+    for (const [text, name] of wanted) {
+      if (page === undefined && pageTagOf(name) !== undefined) page = text;
+      yield name;
+    }
+    const [, prefix, digits] = /^(.*\D)(\d+)$/s.exec(page ?? '') ?? [];
+    for (let distance = 1; digits !== undefined && distance <= maxPages; distance++) {
+      for (const number of [Number(digits) - distance, Number(digits) + distance]) {
+        const text = `${prefix}${number}`;
+        if (number > 0 && !wanted.has(text) && this.fields?.has(text) !== true) yield fromLatin1(text);
+      }
+    }
+  }
+}
