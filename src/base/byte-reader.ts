@@ -98,6 +98,16 @@ export class ByteReader {
     return part;
   }
 
+  skip(count: number): void {
+    if (count > this.remaining) throw this.tooShort(count);
+    this.position += count;
+  }
+
+  /** Returns an independent reader at the same position. */
+  fork(): ByteReader {
+    return new ByteReader(this.bytes, this.position, this.limit);
+  }
+
   /** Throws unless everything has been read. */
   end(): void {
     if (this.remaining > 0) throw new MalformedBytes(`${this.remaining} bytes too many`);

@@ -34,6 +34,12 @@ export class LargeMap<Value> implements Iterable<[string, Value]> {
     if (map !== this.first && map.size > size) this.later?.keys.push(key);
   }
 
+  /** Works like `set`, and moves an existing entry to the end while the map is small. */
+  setLast(key: string, value: Value): void {
+    if (this.later === undefined) this.first.delete(key);
+    this.set(key, value);
+  }
+
   clear(): void {
     this.first.clear();
     this.later = undefined;
@@ -43,8 +49,18 @@ export class LargeMap<Value> implements Iterable<[string, Value]> {
     return this.later === undefined ? this.first.keys() : this.allKeys();
   }
 
+  /** Returns the values. Only those of a small map are in insertion order. */
+  values(): Iterable<Value> {
+    return this.later === undefined ? this.first.values() : this.allValues();
+  }
+
   *[Symbol.iterator](): Iterator<[string, Value]> {
     for (const key of this.keys()) yield [key, this.get(key) as Value];
+  }
+
+  private *allValues(): Iterable<Value> {
+    yield* this.first.values();
+    for (const part of this.later?.parts ?? []) yield* part.values();
   }
 
   private *allKeys(): Iterable<string> {

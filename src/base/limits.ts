@@ -54,13 +54,15 @@ export const LIMITS = {
   maxGroupReadBytes: 32 * MIB,
   /** Limits the product of the two lengths in LCS, which determines its CPU time and memory. */
   maxLcsCells: 2 ** 27,
-  /** The maximum source size of a Redis script. No other request is served while it is compiled. */
-  maxScriptBytes: 64 * KIB,
+  /** The maximum source size of a Redis script. */
+  maxScriptBytes: 1 * MIB,
+  /** Limits a source that is compiled in one event-loop iteration, and any source below cluster version 10. */
+  maxOneStepScriptBytes: 64 * KIB,
   /** The total size of a cluster's function libraries, which travel with the member list. */
   maxRegistryBytes: 512 * KIB,
-  /** The maximum number of steps of a script. No other request is served while it runs. */
+  /** The maximum number of steps of a script that runs in one event-loop iteration. */
   maxScriptSteps: 1_000_000,
-  /** The maximum total size of the strings and tables that a script allocates, whether or not it keeps them. */
+  /** The maximum total size of the strings and tables that such a script allocates, whether or not it keeps them. */
   maxScriptMemoryBytes: 16 * MIB,
   /**
    * Limits the total size of the strings above `maxTransactionBytes` that a script reads whole. Each is copied within one

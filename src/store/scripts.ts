@@ -124,6 +124,8 @@ export interface StagedProgram {
   end(): void;
 }
 
+export type ScriptKind = 'script' | 'function';
+
 /** The result of a lone command that has run without an overlay. */
 export interface LoneResult {
   readonly encodedReply: Uint8Array;
@@ -163,6 +165,8 @@ export interface ScriptEngine {
   ): LongScript;
   /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
   openStaged(script: Script, keys: readonly Uint8Array[]): StagedProgram;
+  /** Stops the staged programs on this node that run a script of this kind, and returns whether there were any. */
+  kill(kind: ScriptKind): boolean;
   /** Returns why the text is not a valid script, or undefined if it is. */
   faultOf(text: Uint8Array): string | undefined;
   /** The keys that scripts have accessed since `begin`, in their state at that time. */

@@ -8,8 +8,8 @@ import { type Handler, notifyRemoval } from '../exec/handler.js';
 import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
-/** The most members removed atomically. This many take a node a few tenths of a second. */
-const MOST_AT_ONCE = 10_000;
+/** The most members removed by one log entry. This many take a node a few tenths of a second. */
+const MAX_UNSTAGED_MEMBERS = 10_000;
 /** The cost of a member in items. Each member has a field in its own bucket, whereas list elements share a page. */
 const ITEMS_A_MEMBER = 25;
 
@@ -23,7 +23,7 @@ const removing = (name: string, kind: RangeKind): Handler =>
     const left = set.count - size;
     // Deleting the key reads no member.
     if (left === 0) context.keyspace.ask({ type: 'delete', key: set.key, condition: ALWAYS });
-    else if (size > MOST_AT_ONCE && REMOVALS[kind].isRepeatable?.(args) !== false)
+    else if (size > MAX_UNSTAGED_MEMBERS && context.isStaged !== true && REMOVALS[kind].isRepeatable?.(args) !== false)
       throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
     else {
       yield* announce(size * ITEMS_A_MEMBER);

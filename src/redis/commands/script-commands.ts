@@ -255,7 +255,12 @@ function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask
   if (runs === MOST_RUNS)
     throw new CommandError('ERR the script keeps calling KEYS with new patterns; nothing was changed');
   const again = async (askNow: Ask): Promise<Uint8Array> => {
-    const lists = await makeLists(before, wanted, (database, prefix) => client.keys(database, prefix));
+    const lists = await makeLists(
+      before,
+      wanted,
+      (database, prefix) => client.keys(database, prefix),
+      client.node.service.features,
+    );
     return execute({ ...call, listed: { lists, runs: runs + 1 } }, text, askNow);
   };
   return ask === undefined ? client.requests.alone(again) : again(ask);

@@ -2,7 +2,6 @@
 import { bytesEqual } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Paced } from '../../base/paced.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import type { Script } from '../../store/requests.js';
 import type { ScriptAnswer } from '../../store/scripts.js';
@@ -10,14 +9,12 @@ import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { List } from '../../types/list.js';
 import { SortedSet } from '../../types/sorted-set.js';
 import { stampIn, STATE_NAME } from '../../types/stream.js';
-import { writtenInPieces } from '../resp/large-replies.js';
 import { type Reply, replyBytes, writtenReply } from '../resp/replies.js';
 import { type CommandList, encodeReplies, listedScriptIn, type WatchedKey } from '../scripts/program.js';
 import type { Executor } from './executor.js';
 
 /** The maximum overhead of a result, in addition to its replies. */
 const ANSWER_OVERHEAD_BYTES = 64 * 1024;
-const COMMANDS_A_SLICE = 64;
 
 /** Runs a script on the same overlay as the commands, and returns its encoded reply. */
 export type RunScript = (script: Script, keys: readonly Uint8Array[]) => Uint8Array;
@@ -26,8 +23,6 @@ export interface ListRun {
   readonly executor: Executor;
   readonly runScript: RunScript;
   readonly watch: KeyWatch | undefined;
-  /** Returns the size of the large elements that the commands have carried or read so far. */
-  readonly largeBytes: () => number;
 }
 
 export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnswer {
@@ -48,43 +43,18 @@ export function runCommands(run: ListRun, list: CommandList<Buffer>): ScriptAnsw
   }
 }
 
-/**
- * Works like `runCommands`, in time slices and with larger replies.
- */
-export function* runCommandsTimeSliced(run: ListRun, list: CommandList<Buffer>): Paced<ScriptAnswer> {
-  try {
-    if (isOutdated(run, list)) return { encodedReply: encodeReplies('changed'), isStopped: false };
-    let [bytes, bytesAtPause] = [0, 0];
-    const replies: Uint8Array[] = [];
-    for (const words of list.commands) {
-      const reply = scriptReply(run, words) ?? (yield* run.executor.executePaced(words));
-      bytes += replyBytes(reply);
-      if (bytes > LIMITS.maxDeliveredBytes + run.executor.quota.bytes + run.largeBytes()) return tooLarge();
-      replies.push(writtenReply(yield* writtenInPieces(reply, list.protocol), list.protocol));
-      if (replies.length % COMMANDS_A_SLICE === 0 || bytes - bytesAtPause > LIMITS.maxTransactionBytes) {
-        bytesAtPause = bytes;
-        yield;
-      }
-    }
-    return { ...answerOf(replies, LIMITS.maxValueBytes), events: run.executor.events ?? [] };
-  } catch (error) {
-    if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') return tooLarge();
-    throw error;
-  }
-}
-
 /** Runs a list entry that is a script. Returns undefined if the entry is a plain command. */
-function scriptReply({ runScript }: ListRun, words: readonly Uint8Array[]): Reply | undefined {
+export function scriptReply({ runScript }: ListRun, words: readonly Uint8Array[]): Reply | undefined {
   const listed = listedScriptIn(words);
   return listed && { type: 'written', bytes: runScript(listed.script, listed.keys) };
 }
 
-function isOutdated(run: ListRun, { watched, yields }: CommandList): boolean {
+export function isOutdated(run: ListRun, { watched, yields }: CommandList): boolean {
   if (!watched.every((seen) => isUnchanged(run.executor, seen))) return true;
   return yields !== undefined && isReservedForWaiters(run, yields);
 }
 
-function isUnchanged({ overlay }: Executor, watched: WatchedKey): boolean {
+export function isUnchanged({ overlay }: Executor, watched: WatchedKey): boolean {
   if (watched.stamp === undefined) return overlay.isUnchanged(watched);
   const { key } = watched;
   const found = overlay.execute({ type: 'inspect', key });
@@ -95,13 +65,13 @@ function isUnchanged({ overlay }: Executor, watched: WatchedKey): boolean {
 }
 
 /** @param maxBytes The most that the link to the requesting node can carry. */
-function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswer {
+export function answerOf(replies: readonly Uint8Array[], maxBytes: number): ScriptAnswer {
   const encodedReply = encodeReplies(replies);
   return encodedReply.length > maxBytes ? tooLarge() : { encodedReply, isStopped: false };
 }
 
 /** Returns whether the first non-empty key has no more elements than there are clients blocked on it. */
-function isReservedForWaiters(run: ListRun, keys: readonly Uint8Array[]): boolean {
+export function isReservedForWaiters(run: Omit<ListRun, 'runScript'>, keys: readonly Uint8Array[]): boolean {
   const { executor } = run;
   const watch = executor.overlay.remote ?? run.watch;
   if (watch === undefined || keys.every((key) => watch.takersOf(key) === 0)) return false;
@@ -116,6 +86,6 @@ function isReservedForWaiters(run: ListRun, keys: readonly Uint8Array[]): boolea
   return false;
 }
 
-function tooLarge(): ScriptAnswer {
+export function tooLarge(): ScriptAnswer {
   return { encodedReply: encodeReplies('tooLarge'), isStopped: true };
 }

@@ -20,8 +20,11 @@ export class DeliveryQuota {
   largest = 0;
   /** The size of the replies of all consumer commands. */
   bytes = 0;
+  /** Whether the program is staged, and so has no maximum of its own for deliveries. */
+  private readonly isStaged: boolean;
 
-  constructor(limit = Infinity) {
+  constructor(limit = Infinity, isStaged = false) {
+    this.isStaged = isStaged;
     this.limit = limit;
   }
 
@@ -34,7 +37,7 @@ export class DeliveryQuota {
     const granted = Math.min(wanted, this.limit);
     this.isReached ||= granted < wanted;
     this.largest = Math.max(this.largest, granted);
-    if (granted > LIMITS.maxDeliveredElements) throw new DeliveryTooLarge();
+    if (granted > LIMITS.maxDeliveredElements && !this.isStaged) throw new DeliveryTooLarge();
     return granted;
   }
 

@@ -4,13 +4,15 @@
  */
 import { bytesEqual, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
+import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Paced } from '../../base/paced.js';
+import { finished, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../cluster/users/users.js';
 import { missingCommandError } from '../../compat/version-gate.js';
 import type { Collection } from '../../store/collection.js';
 import { namesOf } from '../../store/commands/change-hash.js';
 import { nameOf } from '../../store/databases.js';
+import { anyIn } from '../../store/hashes/hash-answers.js';
 import type { AnswerTo, CollectionFields, Keyspace, OpenCollection, RequestOfType } from '../../store/keyspace.js';
 import type { KeyListener, TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
 import { checkKey, isStorableKey } from '../../store/request-checks.js';
@@ -27,6 +29,7 @@ import { type ScriptScope, textOf } from '../scripts/program.js';
 import type { PublishedMessage } from '../scripts/published.js';
 import { arg, type Command, CommandError, hasArity, waysTogether } from './command.js';
 import { databaseNumber, NOT_YET } from './database-number.js';
+import type { DeclaredKeys } from './declared-keys.js';
 import type { DeliveryQuota } from './delivery-quota.js';
 import { checkElementSizes } from './element-size.js';
 import { type CommandContext, isPaced } from './handler.js';
@@ -41,40 +44,39 @@ interface WiderScope extends Pick<ScriptScope, 'isCluster' | 'prefixes'> {
   readonly lists: () => KeyLists;
 }
 
+/** Accounts for the work of commands. Each function may throw to stop the program. */
+export interface Meter extends Pick<KeyListener, 'admitsWholeRead' | 'onLargeElements'> {
+  /** If set, a command that is too large aborts all of them instead of producing an error reply. */
+  readonly refusesLarge: boolean;
+  readonly isPauseDue?: boolean;
+  /** Called with the number of bytes that a command processed, and the approximate number of fields. */
+  readonly onBytes: (bytes: number, fields: number) => void;
+  /** Called at each pause of a command that runs without time slicing. */
+  readonly onPause?: (() => void) | undefined;
+  onCommandEnd?(): void;
+}
+
 export interface ExecutorDeps {
   /** The commands by lower-case name. */
   readonly table: ReadonlyMap<string, Command>;
   readonly overlay: TransactionOverlay;
-  readonly nowMs: number;
   readonly quota: DeliveryQuota;
   readonly indexesGroups: boolean;
-  /** The declared keys, in the store's form. */
-  readonly keys: readonly { readonly key: Uint8Array }[];
+  readonly declared: DeclaredKeys;
   /** Set for a script that may also use undeclared keys. */
   readonly scope: WiderScope | undefined;
   readonly isReadOnly: boolean;
   /** Set for a script until the cluster has `valkey9Commands`. Other commands were checked where they were received. */
-  readonly refusesNewCommands?: boolean;
-  /** If set, a command that is too large aborts all of them instead of producing an error reply. */
-  readonly refusesLarge: boolean;
+  readonly refusesNewCommands: boolean;
   /** Collects published messages for the caller to send on. Undefined if the caller cannot. */
   readonly published: PublishedMessage[] | undefined;
   /** Collects keyspace events. Undefined if there are no subscribers. */
   readonly events: KeyEvent[] | undefined;
   readonly onWrite: OnWrite;
-  /** Called with the number of bytes that a command processed, and the approximate number of fields. */
-  readonly onBytes: (bytes: number, fields: number) => void;
-  /** See `KeyListener`. If omitted, no large string is read. */
-  readonly admitsLargeString?: (bytes: number) => boolean;
-  /** See `KeyListener`. */
-  readonly onLargeElements: (bytes: number) => void;
-  /** Called at each pause of a command that runs without time slicing. */
-  readonly onPause: (() => void) | undefined;
+  readonly meter: Meter;
 }
 
 const USUAL_FIELD_BYTES = 32;
-/** Up to this many declared keys are searched linearly. */
-const FEW_KEYS = 4;
 
 /** The commands on the whole keyspace, which are useless where only a few keys are available. */
 const ABOUT_ALL = new Set(['scan', 'keys', 'randomkey', 'dbsize', 'flushdb', 'flushall']);
@@ -88,18 +90,18 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   readonly indexesGroups: boolean;
   readonly overlay: TransactionOverlay;
   readonly events: KeyEvent[] | undefined;
-  private readonly deps: ExecutorDeps;
-  private declaredNames: ReadonlySet<string> | undefined;
+  readonly isStaged: boolean = false;
+  protected readonly deps: ExecutorDeps;
   /** The running command, and the bytes of the values that it has read. */
   private command: Command | undefined;
   private readBytes = 0;
   /** The index of the running command's first event, and the keys that it has deleted, in Latin-1. */
   private firstEvent = 0;
-  private deleted: Set<string> | undefined;
+  private deleted: LargeMap<true> | undefined;
 
   constructor(deps: ExecutorDeps) {
     this.deps = deps;
-    this.nowMs = Math.floor(deps.nowMs);
+    this.nowMs = Math.floor(deps.overlay.nowMs);
     this.quota = deps.quota;
     this.random = deps.overlay.remote?.random ?? Math.random;
     this.indexesGroups = deps.indexesGroups;
@@ -126,19 +128,27 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   }
 
   onDeleted(key: Uint8Array): void {
-    if (this.events !== undefined) (this.deleted ??= new Set()).add(textOf(key));
+    if (this.events !== undefined) (this.deleted ??= new LargeMap()).set(textOf(key), true);
   }
 
   charge(bytes: number): void {
-    this.deps.onBytes(bytes, 0);
+    this.deps.meter.onBytes(bytes, 0);
   }
 
-  admitsLargeString(bytes: number): boolean {
-    return this.deps.admitsLargeString?.(bytes) === true;
+  get isPauseDue(): boolean {
+    return this.deps.meter.isPauseDue === true;
+  }
+
+  admitsWholeRead(bytes: number, isString: boolean): boolean {
+    return this.deps.meter.admitsWholeRead(bytes, isString);
+  }
+
+  prepare(work: Paced<unknown>): void {
+    finished(work);
   }
 
   onLargeElements(bytes: number): void {
-    this.deps.onLargeElements(bytes);
+    this.deps.meter.onLargeElements(bytes);
   }
 
   /**
@@ -150,7 +160,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
       const result = this.begin(words);
       if (!isPaced(result)) return this.end(result);
       let next = result.next();
-      for (; next.done !== true; next = result.next()) this.deps.onPause?.();
+      for (; next.done !== true; next = result.next()) this.deps.meter.onPause?.();
       return this.end(next.value);
     } catch (error) {
       return this.failed(error);
@@ -170,14 +180,15 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
     this.requireUsable(request.key);
     const reply = this.overlay.execute(request);
-    this.deps.onBytes(handledBytes(this.overlay, request, reply), fieldsHandled(this.overlay, request, reply));
+    this.deps.meter.onBytes(handledBytes(this.overlay, request, reply), fieldsHandled(this.overlay, request, reply));
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     if (this.command?.isDirect === true && this.events !== undefined) {
       for (const event of eventsOf(request, reply, this.nowMs))
         if (event.name !== 'expired' || this.deleted?.has(textOf(event.key)) === true) this.events.push(event);
     }
     // MGET may name one value many times.
-    if (reply.type === 'get' && this.command?.isDirect === true) this.countRead(reply.value?.length ?? 0);
+    if (reply.type === 'get' && this.command?.isDirect === true && !this.isStaged)
+      this.countRead(reply.value?.length ?? 0);
     // A request is answered in kind.
     return reply as AnswerTo<Type>;
   }
@@ -194,37 +205,43 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
     // The store refuses what the cluster version does not allow yet.
     checkElementSizes(command, args, true);
-    this.command = command;
-    this.readBytes = 0;
-    this.firstEvent = this.events?.length ?? 0;
-    this.deleted = undefined;
-    this.overlay.meter = this.deps;
-    this.overlay.listener = this;
+    this.enter(command);
     // A command that is refused for one of its keys must not have written to another.
     if (command.isDirect === true && command.keys[1] < 0)
       for (const key of keysAmong(command, args)) this.requireUsable(key);
     return handler(this, args);
   }
 
+  protected enter(command: Command): void {
+    this.command = command;
+    this.readBytes = 0;
+    this.firstEvent = this.events?.length ?? 0;
+    this.deleted = undefined;
+    this.overlay.meter = this.deps.meter;
+    this.overlay.listener = this;
+  }
+
   /** @throws DeliveryTooLarge if the reply of a consumer command exceeds the quota. */
-  private end(reply: Reply): Reply {
-    if (this.command?.delivers !== undefined) this.quota.onDelivered(replyBytes(reply));
+  protected end(reply: Reply): Reply {
+    if (this.command?.delivers !== undefined && !this.isStaged) this.quota.onDelivered(replyBytes(reply));
     this.command = undefined;
     this.overlay.endCommand();
+    this.deps.meter.onCommandEnd?.();
     return reply;
   }
 
-  private failed(error: unknown): Reply {
+  protected failed(error: unknown): Reply {
     // After a defect or a stack overflow the overlay may be half changed.
     if (!(error instanceof CommandError || error instanceof DcacheError)) throw error;
-    if (this.deps.refusesLarge && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') throw error;
+    if (this.deps.meter.refusesLarge && error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE') throw error;
     this.command = undefined;
     this.overlay.endCommand();
+    this.deps.meter.onCommandEnd?.();
     return failureReply(error, true);
   }
 
   /** @throws CommandError if the command is unknown, has the wrong arity or writes in a read-only script. */
-  private commandOf(words: readonly Buffer[]): Command {
+  protected commandOf(words: readonly Buffer[]): Command {
     const { table, isReadOnly, onWrite } = this.deps;
     const name = textOf(words[0] ?? EMPTY_BYTES);
     const listed = table.get(name) ?? table.get(name.toLowerCase());
@@ -237,7 +254,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     if (!hasArity(command, words.length)) {
       throw new CommandError('ERR Wrong number of args calling Redis command from script');
     }
-    if (command.needs === 'valkey9Commands' && this.deps.refusesNewCommands === true)
+    if (command.needs === 'valkey9Commands' && this.deps.refusesNewCommands)
       throw missingCommandError(command.needs, command.name);
     if (command.flags.includes('write')) {
       if (isReadOnly) throw new CommandError(READ_ONLY);
@@ -259,7 +276,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
    * Cluster port it must also be in the hash slot of the declared keys.
    * @throws CommandError or KeyNeeded
    */
-  private requireUsable(key: Uint8Array): void {
+  protected requireUsable(key: Uint8Array): void {
     const {
       command,
       deps: { scope },
@@ -269,7 +286,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
       return;
     }
     if (scope !== undefined && mayUseKey(scope, nameOf(key)) && scope.isHere(key, scope.isCluster)) return;
-    if (this.isDeclared(key)) return;
+    if (this.deps.declared.has(key)) return;
     const name = Buffer.from(nameOf(key)).toString().slice(0, 200);
     if (scope === undefined) {
       throw new CommandError(
@@ -281,17 +298,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     throw elsewhere(name, scope.isCluster);
   }
 
-  private isDeclared(key: Uint8Array): boolean {
-    const { keys } = this.deps;
-    if (keys.length <= FEW_KEYS) return keys.some((declared) => bytesEqual(declared.key, key));
-    this.declaredNames ??= new Set(keys.map((declared) => textOf(declared.key)));
-    return this.declaredNames.has(textOf(key));
-  }
-
-  private withoutKeys(name: string, args: readonly Buffer[]): Reply {
+  protected withoutKeys(name: string, args: readonly Buffer[]): Reply | Paced<Reply> {
     const {
       nowMs,
-      deps: { scope, onBytes },
+      deps: { scope, meter },
     } = this;
     switch (name) {
       case 'select':
@@ -310,7 +320,9 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
         return this.publish(name, args);
     }
     if (name === 'keys' && scope !== undefined) {
-      return scope.lists().find({ database: scope.database, pattern: arg(args, 0) }, (names) => onBytes(0, names));
+      return scope
+        .lists()
+        .find({ database: scope.database, pattern: arg(args, 0) }, (names) => meter.onBytes(0, names));
     }
     if (!ABOUT_ALL.has(name)) throw new CommandError('ERR This Redis command is not allowed from script');
     throw new CommandError(`ERR ${name.toUpperCase()} operates on all keys; call it outside the script`);
@@ -342,6 +354,7 @@ function fieldsHandled(overlay: TransactionOverlay, request: KeyRequest, reply: 
     return request.change.type === 'set' ? request.change.fields.length : namesOf(request.change).length;
   if (request.type !== 'get' || request.hash === undefined || reply.type !== 'get') return 0;
   if (request.hash.type === 'fields') return request.hash.names.length;
+  if (request.hash.type === 'any' && reply.value !== null && anyIn(reply.value).of === undefined) return 0;
   const bytes = reply.value?.length ?? 0;
   if (bytes <= LIMITS.maxTransactionBytes) return bytes / USUAL_FIELD_BYTES;
   // Most of such a reply is large elements.

@@ -16,6 +16,10 @@ export interface CommandContext extends StreamWriter {
   /** The wall-clock time in ms since 1970. It stands still during a script or transaction. */
   readonly nowMs: number;
   readonly quota: Pick<DeliveryQuota, 'grant'>;
+  /** Whether the command is part of a staged program, where the limits of one step do not apply. */
+  readonly isStaged?: boolean;
+  /** Whether the requests since the last pause have handled so much that the handler should pause. */
+  readonly isPauseDue?: boolean;
   /**
    * Charges computation that takes about as long as processing this many bytes, and throws if that exceeds the budget of
    * the transaction or script. It is absent where the handler's pauses bound the work.

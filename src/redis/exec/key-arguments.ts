@@ -2,7 +2,7 @@
  * Finds the keys among a request's arguments, and converts them to the store's form for the connection's database
  * (store/databases.ts).
  */
-import { mapPaced, type Paced } from '../../base/paced.js';
+import { filterPaced, mapPaced, type Paced } from '../../base/paced.js';
 import { markOf } from '../../store/databases.js';
 import type { CommandFacts } from './command-facts.js';
 
@@ -23,6 +23,13 @@ export function keysAmong(command: CommandFacts, args: readonly Buffer[]): reado
     return keys[2] === 1 ? args : args.filter((_, place) => place % keys[2] === 0);
   const isKey = keyPredicateOf(command, args);
   return args.filter((_, place) => isKey(place));
+}
+
+export function* keysAmongPaced(command: CommandFacts, args: readonly Buffer[]): Paced<readonly Buffer[]> {
+  if (command.keys[1] === 1 && command.findKeys === undefined) return keysAmong(command, args);
+  const isKey = keyPredicateOf(command, args);
+  let place = 0;
+  return yield* filterPaced(args, () => isKey(place++));
 }
 
 /** Returns the arguments after a command's name, with the keys in the store's form. */

@@ -106,8 +106,10 @@ function indexFunctions(libraries: readonly Library[]): ReadonlyMap<string, Libr
 
 /** @throws CommandError */
 export function parseLibrary(code: string): Library {
-  if (code.length > LIMITS.maxScriptBytes)
-    throw new CommandError(`ERR the library has ${code.length} bytes, at most ${LIMITS.maxScriptBytes} are allowed`);
+  if (code.length > LIMITS.maxOneStepScriptBytes)
+    throw new CommandError(
+      `ERR the library has ${code.length} bytes, at most ${LIMITS.maxOneStepScriptBytes} are allowed`,
+    );
   const name = libraryNameIn(code);
   const source = LIBRARY_SHEBANG + code.slice(code.indexOf('\n') + 1);
   const text = Buffer.from(source, 'latin1');

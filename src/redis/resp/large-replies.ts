@@ -19,6 +19,8 @@ import {
 /** The part of the fields to return. `members` means the names, as a set. */
 export type FieldPart = 'names' | 'members' | 'values' | 'both';
 
+const AGGREGATES = { names: 'array', members: 'set', values: 'array', both: 'map' } as const;
+
 /** The size above which processing takes more than about a millisecond. */
 const LARGE_BYTES = 256 * 1024;
 const FIRST_BLOCK_BYTES = 4 * 1024;
@@ -67,6 +69,12 @@ export function repliedFields(
   if (isInOne && fields.length < LARGE_BYTES) return toReply(fields);
   return {
     type: 'large',
+    listing: {
+      of: AGGREGATES[part],
+      *strings() {
+        return stringsIn(isInOne ? fields : yield* joined(fields), part);
+      },
+    },
     whole: () => toReply(isInOne ? fields : finished(joined(fields))),
     inPieces: function* () {
       return yield* partOf(isInOne ? fields : yield* joined(fields), part);
@@ -94,6 +102,13 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
   return whole;
 }
 
+function* stringsIn(fields: Uint8Array, part: FieldPart): Generator<Uint8Array, void> {
+  for (const cursor = new FieldCursor(fields); cursor.next();) {
+    if (part !== 'values') yield cursor.name;
+    if (part === 'values' || part === 'both') yield cursor.value;
+  }
+}
+
 function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
   const cursor = new FieldCursor(fields);
   const blocks: Buffer[] = [];
@@ -102,7 +117,7 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
     const { start } = cursor;
     let inPiece = 0;
     do inPiece++;
-    while ((more = cursor.next()) && inPiece < STRINGS_A_PIECE);
+    while ((more = cursor.next()) && inPiece < STRINGS_A_PIECE && cursor.end - start < COPIED_BYTES_A_PIECE);
     const end = more ? cursor.start : fields.length;
     const block = Buffer.allocUnsafeSlow(end - start + 2 * inPiece * MOST_FRAMING_BYTES);
     const piece = new FieldCursor(fields.subarray(start, end));
@@ -115,7 +130,7 @@ function* partOf(fields: Uint8Array, part: FieldPart): Pieces {
     count += part === 'both' ? 2 * inPiece : inPiece;
     yield;
   }
-  return { type: 'bulks', of: part === 'both' ? 'map' : part === 'members' ? 'set' : 'array', count, parts: blocks };
+  return { type: 'bulks', of: AGGREGATES[part], count, parts: blocks };
 }
 
 export function isLongList(reply: Reply): boolean {

@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { assertNever } from '../../base/assert.js';
+import type { Paced } from '../../base/paced.js';
 import type { PackedStrings, Span } from '../../base/packed-strings.js';
 import type { PinnedValue } from '../../store/requests.js';
 import { doubleText } from './doubles.js';
@@ -56,7 +57,13 @@ export type Reply =
    * A reply that is slow to build. When sent on its own, it is built one piece per event-loop iteration, so that other
    * clients are served in between.
    */
-  | { readonly type: 'large'; readonly whole: () => Reply; readonly inPieces: () => Pieces };
+  | {
+      readonly type: 'large';
+      readonly whole: () => Reply;
+      readonly inPieces: () => Pieces;
+      /** Set for an aggregate of strings, which `strings` decodes on demand. */
+      readonly listing?: { readonly of: 'map' | 'set' | 'array'; strings(): Paced<Iterable<Uint8Array>> };
+    };
 
 /** A generator that works for a few milliseconds per step and finally returns the reply. */
 export type Pieces = Generator<undefined, Reply, undefined>;

@@ -1,13 +1,14 @@
 /** Caches the most recently used scripts in compiled form. A batch names them by their SHA-1 digest. */
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
+import type { Features } from '../../compat/features.js';
 import type { Interpreter } from '../../lua/interpreter.js';
 import type { LuaFunction } from '../../lua/values.js';
 import { CommandError } from '../exec/command.js';
 import { shebangFlags } from './shebang.js';
 
 /** The limit on their total source size. Compiled, they take a few hundred times as much memory. */
-const MOST_COMPILED_BYTES = 256 * 1024;
+const MAX_COMPILED_BYTES = 256 * 1024;
 
 export interface Compiled {
   readonly run: LuaFunction;
@@ -33,7 +34,7 @@ export class CompiledScripts {
 
   /**
    * Compiles the script unless it is cached.
-   * @throws CompileError or CommandError if the script is invalid or too large.
+   * @throws CompileError or CommandError if the script is invalid.
    */
   get(source: string): Compiled {
     const { compiled } = this;
@@ -43,16 +44,12 @@ export class CompiledScripts {
       compiled.set(source, known);
       return known;
     }
-    const most = LIMITS.maxScriptBytes;
-    if (source.length > most) {
-      throw new CommandError(`ERR the script has ${source.length} bytes, at most ${most} are allowed`);
-    }
     const made = { flags: shebangFlags(source), run: this.interpreter.compile(source) };
     compiled.set(source, made);
     this.sources.set(digestOf(source), source);
     this.bytes += source.length;
     for (const [oldest] of compiled) {
-      if (this.bytes <= MOST_COMPILED_BYTES) break;
+      if (this.bytes <= MAX_COMPILED_BYTES || oldest === source) break;
       compiled.delete(oldest);
       this.sources.delete(digestOf(oldest));
       this.bytes -= oldest.length;
@@ -63,4 +60,13 @@ export class CompiledScripts {
 
 export function digestOf(source: string): string {
   return createHash('sha1').update(source, 'latin1').digest('hex');
+}
+
+export function maxSourceBytes({ stagedBatches }: Features): number {
+  return stagedBatches ? LIMITS.maxScriptBytes : LIMITS.maxOneStepScriptBytes;
+}
+
+/** @throws CommandError */
+export function checkSourceSize({ length }: string | Uint8Array, maxBytes: number): void {
+  if (length > maxBytes) throw new CommandError(`ERR the script has ${length} bytes, at most ${maxBytes} are allowed`);
 }

@@ -4,8 +4,11 @@
  * it requested. The sending node builds those lists and sends the script again with them.
  */
 import { fromLatin1, toHex } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
+import { forEachPaced, type Paced } from '../../base/paced.js';
 import { mayUseKey } from '../../cluster/users/users.js';
+import type { Features } from '../../compat/features.js';
 import { databaseOf, nameOf } from '../../store/databases.js';
 import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
 import { CommandError } from '../exec/command.js';
@@ -43,23 +46,23 @@ export class KeyLists {
    * Returns the listed keys, corrected by what the overlay knows.
    * @param onWork Called with the number of names examined.
    */
-  find(asked: WantedList, onWork: (names: number) => void): readonly Uint8Array[] {
+  *find(asked: WantedList, onWork: (names: number) => void): Paced<readonly Uint8Array[]> {
     const list = this.lists.get(titleOf(asked));
     if (list === undefined) {
       if (this.wanted.size < MOST_WANTED) this.wanted.add(titleOf(asked));
       return [];
     }
-    const names = new Map(list.names.map((name) => [textOf(name), name]));
-    let count = names.size;
-    for (const { key, exists } of this.draft.knownKeys()) {
-      count++;
+    onWork(list.names.length + this.draft.keyCount);
+    const names = new LargeMap<Uint8Array | undefined>();
+    yield* forEachPaced(list.names, (name) => names.set(textOf(name), name));
+    yield* forEachPaced(this.draft.knownKeys(), ({ key, exists }) => {
       const name = nameOf(key);
-      if (databaseOf(key) !== list.database || !matchesGlob(list.pattern, name)) continue;
-      if (exists && mayUseKey(this.scope, name)) names.set(textOf(name), name);
-      else names.delete(textOf(name));
-    }
-    onWork(count);
-    return [...names.values()];
+      if (databaseOf(key) !== list.database || !matchesGlob(list.pattern, name)) return;
+      names.set(textOf(name), exists && mayUseKey(this.scope, name) ? name : undefined);
+    });
+    const found: Uint8Array[] = [];
+    yield* forEachPaced(names.values(), (name) => name && found.push(name));
+    return found;
   }
 }
 
@@ -83,9 +86,12 @@ export async function makeLists(
   before: readonly KeyList[],
   wanted: readonly WantedList[],
   namesIn: (database: number, prefix: Uint8Array) => AsyncIterable<Uint8Array>,
+  { stagedBatches }: Features,
 ): Promise<readonly KeyList[]> {
   const lists = wanted.map((list) => ({ ...list, names: new Array<Uint8Array>() }));
-  let bytes = before.flatMap(({ names }) => names).reduce((sum, { length }) => sum + length + 1, 0);
+  const maxBytes = stagedBatches ? LIMITS.maxAtomicBytes : LIMITS.maxScriptListBytes;
+  let count = before.reduce((sum, { names }) => sum + names.length, 0);
+  let bytes = before.reduce((all, { names }) => names.reduce((sum, { length }) => sum + length, all), count);
   for (const database of new Set(lists.map((list) => list.database))) {
     const own = lists.filter((list) => list.database === database);
     const prefix = own.map(({ pattern }) => literalPrefix(pattern)).reduce(commonBeginning);
@@ -93,12 +99,13 @@ export async function makeLists(
       for (const { pattern, names } of own) {
         if (!matchesGlob(pattern, name)) continue;
         names.push(name);
+        count++;
         bytes += name.length + 1;
       }
-      if (bytes > LIMITS.maxScriptListBytes) {
-        const most = `more than ${LIMITS.maxScriptListBytes} bytes of key names`;
+      if (bytes > maxBytes || count > LIMITS.maxAtomicItems) {
+        const limit = bytes > maxBytes ? `${maxBytes} bytes of key names` : `${LIMITS.maxAtomicItems} keys`;
         throw new CommandError(
-          `ERR KEYS in the script matches ${most}; nothing was changed: use SCAN outside the script`,
+          `ERR KEYS in the script matches more than ${limit}; nothing was changed: use SCAN outside the script`,
         );
       }
     }

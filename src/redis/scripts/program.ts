@@ -5,7 +5,7 @@
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
 import { bytesEqual, ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
-import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { type PendingBytes, pendingLists, writeRawPaced } from '../../base/paced-bytes.js';
 import type { Script, SeenKey } from '../../store/requests.js';
 import type { Protocol } from '../resp/replies.js';
@@ -205,15 +205,9 @@ export function isCommandList(program: Uint8Array): boolean {
  * @throws MalformedBytes
  */
 export function decodeProgram(bytes: Uint8Array): Program | CommandList<Buffer> {
-  const reader = new ByteReader(bytes);
-  const sign = reader.uint8();
-  const protocol = sign % UNSTORABLE_SIGN === 3 ? 3 : 2;
-  const scope = (sign & SCOPE_SIGN) === 0 ? {} : { scope: scopeIn(reader, sign) };
-  const text = reader.lengthAndBytes();
-  const args = listIn(reader, bytesIn);
-  reader.end();
-  const mayPublish = (sign & PUBLISHES_SIGN) !== 0;
-  if ((sign & LIST_SIGN) === 0) return { text, args, protocol, mayPublish, ...scope };
+  const program = envelopeIn(bytes, stringsIn);
+  if (!hasListSign(bytes)) return program;
+  const { args, protocol } = program;
   const list = new ByteReader(args[0] ?? EMPTY_BYTES);
   const seen = listIn(list, seenIn);
   const commands = listIn(list, () => listIn(list, wordIn));
@@ -222,11 +216,72 @@ export function decodeProgram(bytes: Uint8Array): Program | CommandList<Buffer> 
   return { watched, commands, protocol, yields: args.length > 1 ? args.slice(1) : undefined };
 }
 
+/** A command list whose commands stay encoded, because a million decoded ones would take hundreds of megabytes. */
+export interface EncodedList extends Omit<CommandList, 'commands'> {
+  readonly count: number;
+  /** Returns a reader for `readCommand`. */
+  open(): ByteReader;
+}
+
+/** Works like `decodeProgram`, for a program of any size. */
+export function* decodeProgramPaced(bytes: Uint8Array): Paced<Program | EncodedList> {
+  const deferred: Paced<unknown>[] = [];
+  const program = envelopeIn(bytes, (reader) => {
+    const strings: Uint8Array[] = [];
+    deferred.push(listInPaced(reader.fork(), bytesIn, strings));
+    skipStrings(reader);
+    return strings;
+  });
+  for (const work of deferred) yield* work;
+  if (!hasListSign(bytes)) return program;
+  const { args, protocol } = program;
+  const list = new ByteReader(args[0] ?? EMPTY_BYTES);
+  const seen = yield* listInPaced(list, seenIn);
+  const count = list.varint();
+  const commands = list.fork();
+  for (let left = count; left > 0; left--) {
+    skipStrings(list);
+    if (left % ITEMS_A_PIECE === 0) yield;
+  }
+  const watched = list.remaining === 0 ? seen : yield* mapPaced(seen, (each) => withStamp(each, list.lengthAndBytes()));
+  list.end();
+  return { watched, count, protocol, yields: args.slice(1), open: () => commands.fork() };
+}
+
+export function readCommand(reader: ByteReader): Paced<Buffer[]> {
+  return listInPaced(reader, wordIn);
+}
+
+type ReadStrings = (reader: ByteReader) => readonly Uint8Array[];
+
+const stringsIn: ReadStrings = (reader) => listIn(reader, bytesIn);
+
+function skipStrings(reader: ByteReader): void {
+  for (let left = reader.varint(); left > 0; left--) reader.skip(reader.varint());
+}
+
+function hasListSign(bytes: Uint8Array): boolean {
+  return ((bytes[0] ?? 0) & LIST_SIGN) !== 0;
+}
+
+/** Decodes a script, or the script that wraps a command list. */
+function envelopeIn(bytes: Uint8Array, readStrings: ReadStrings): Program {
+  const reader = new ByteReader(bytes);
+  const sign = reader.uint8();
+  const protocol = sign % UNSTORABLE_SIGN === 3 ? 3 : 2;
+  const scope = (sign & SCOPE_SIGN) === 0 ? undefined : scopeIn(reader, sign, readStrings);
+  const text = reader.lengthAndBytes();
+  const args = readStrings(reader);
+  reader.end();
+  const mayPublish = (sign & PUBLISHES_SIGN) !== 0;
+  return scope === undefined ? { text, args, protocol, mayPublish } : { text, args, protocol, mayPublish, scope };
+}
+
 function withStamp(seen: SeenKey, stamp: Uint8Array): WatchedKey {
   return stamp.length === 0 ? seen : { ...seen, stamp };
 }
 
-function scopeIn(reader: ByteReader, sign: number): ScriptScope {
+function scopeIn(reader: ByteReader, sign: number, readStrings: ReadStrings): ScriptScope {
   const database = reader.uint8();
   const isCluster = database === CLUSTER;
   return {
@@ -234,7 +289,7 @@ function scopeIn(reader: ByteReader, sign: number): ScriptScope {
     isCluster,
     declared: reader.varint(),
     prefixes: listIn(reader, bytesIn),
-    lists: (sign & KEY_LISTS_SIGN) === 0 ? undefined : listIn(reader, keyListIn),
+    lists: (sign & KEY_LISTS_SIGN) === 0 ? undefined : listIn(reader, () => keyListIn(reader, readStrings)),
     unstorable: (sign & UNSTORABLE_SIGN) === 0 ? undefined : listIn(reader, unstorableKeyIn),
   };
 }
@@ -243,13 +298,18 @@ function unstorableKeyIn(reader: ByteReader): UnstorableKey {
   return { place: reader.varint(), name: reader.lengthAndBytes() };
 }
 
-function keyListIn(reader: ByteReader): KeyList {
-  return { database: reader.uint8(), pattern: reader.lengthAndBytes(), names: listIn(reader, bytesIn) };
+function keyListIn(reader: ByteReader, readStrings: ReadStrings): KeyList {
+  return { database: reader.uint8(), pattern: reader.lengthAndBytes(), names: readStrings(reader) };
 }
 
 function listIn<Item>(reader: ByteReader, read: (reader: ByteReader) => Item): Item[] {
   const items: Item[] = [];
   for (let left = reader.varint(); left > 0; left--) items.push(read(reader));
+  return items;
+}
+
+function* listInPaced<Item>(reader: ByteReader, read: (reader: ByteReader) => Item, items: Item[] = []): Paced<Item[]> {
+  for (let left = reader.varint(); left > 0; left--) if (items.push(read(reader)) % ITEMS_A_PIECE === 0) yield;
   return items;
 }
 
@@ -324,6 +384,11 @@ export function encodeLimitUnused(largestDelivery: number): Uint8Array {
 /** Reverses `encodeLimitUnused`. Returns undefined for any other result. */
 export function largestDeliveryIn(encodedReply: Uint8Array): number | undefined {
   return encodedReply[0] === OUTCOME.limitUnused ? new ByteReader(encodedReply.subarray(1)).varint() : undefined;
+}
+
+/** Returns what `encodeReplies` writes before the replies, each of which is preceded by its length. */
+export function repliesHeader(count: number): Uint8Array {
+  return new ByteWriter(16).uint8(OUTCOME.done).varint(count).finish();
 }
 
 /** @param replies The replies in wire format, or the reason why nothing was done. */

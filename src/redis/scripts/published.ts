@@ -4,6 +4,8 @@
  */
 import { ByteReader } from '../../base/byte-reader.js';
 import { ByteWriter } from '../../base/byte-writer.js';
+import type { Paced } from '../../base/paced.js';
+import type { PacedOutput } from '../resp/paced-output.js';
 
 export interface PublishedMessage {
   readonly isSharded: boolean;
@@ -25,6 +27,21 @@ export function withMessages(reply: Uint8Array, messages: readonly PublishedMess
       .lengthAndBytes(data);
   }
   return writer.raw(reply).finish();
+}
+
+/** Works like `withMessages`, for a reply that is written next. */
+export function* writeMessages(output: PacedOutput, messages: readonly PublishedMessage[]): Paced<void> {
+  if (messages.length === 0) return;
+  output.varint(MESSAGES_SIGN);
+  output.varint(messages.length);
+  for (const { isSharded, channel, data } of messages) {
+    output.varint(isSharded ? 1 : 0);
+    for (const bytes of [channel, data]) {
+      output.varint(bytes.length);
+      output.bytes(bytes);
+    }
+    if (output.takePause()) yield;
+  }
 }
 
 /**

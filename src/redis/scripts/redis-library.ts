@@ -2,13 +2,13 @@
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
-import { mapPaced, type Paced } from '../../base/paced.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import type { Arguments, Builtin } from '../../lua/arguments.js';
 import { general, stepsToWrite } from '../../lua/number-text.js';
 import { LuaTable, LuaError, NOTHING, type Value, type Values } from '../../lua/values.js';
 import { REDIS_VERSION } from '../commands/connection-commands.js';
-import { isError, isList, type Protocol, type Reply } from '../resp/replies.js';
-import { luaValue } from './lua-replies.js';
+import { isError, type Protocol, type Reply } from '../resp/replies.js';
+import { luaValue, luaValuePaced } from './lua-values.js';
 
 /** The logger for `redis.log` and for internal errors. */
 export type ScriptLog = Pick<Logger, 'debug' | 'info' | 'warn' | 'error'>;
@@ -41,6 +41,11 @@ const WORD_STEPS = 20;
 /** The cost in steps of each string in a list reply. */
 const ITEM_STEPS = 5;
 const BYTES_A_STEP = 4;
+
+/** Returns the cost in steps of the bytes and fields that a command processes. */
+export function stepsOfWork(bytes: number, fields: number): number {
+  return bytes / 128 + fields * 16;
+}
 
 /** Up to this length a loop is faster than a native call. */
 const SHORT_WORD = 48;
@@ -83,21 +88,17 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     if (words.length < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
     return words;
   };
-  const deliver = ({ machine }: Arguments, value: Value, raises: boolean): Values => {
+  const deliver = ({ machine, mayPause }: Arguments, value: Value, raises: boolean): Values => {
     if (typeof value === 'string') machine.make(value.length);
-    if (value instanceof LuaTable) machine.step(value.length * ITEM_STEPS);
+    if (value instanceof LuaTable)
+      machine.step(Math.min(value.length, mayPause ? ITEMS_A_PIECE : Infinity) * ITEM_STEPS);
     if (raises) throw new LuaError(value, machine.line);
     return [value];
   };
   const inTurns = function* (args: Arguments, words: readonly Buffer[], raises: boolean): Paced<Values> {
     const { protocol } = host();
     const reply = yield* host().commandTimeSliced(words);
-    if (!isList(reply)) return deliver(args, luaValue(reply, protocol), raises && isError(reply));
-    const items = yield* mapPaced(reply, (item) => {
-      args.machine.step(ITEM_STEPS);
-      return luaValue(item, protocol);
-    });
-    return [new LuaTable(items)];
+    return deliver(args, yield* luaValuePaced(reply, protocol), raises && isError(reply));
   };
   /** @param raises Whether a failed command raises an error in the script. */
   const call = (raises: boolean): Builtin => {

@@ -4,10 +4,12 @@
  */
 import { assert } from '../../base/assert.js';
 import { ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
+import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../collection.js';
 import type { ChangedFields } from '../commands/change-hash.js';
-import { encodeFields, type Field, fieldBytes, fieldsIn } from '../hashes/fields.js';
+import { eachFieldIn, encodeFields, type Field, fieldBytes, fieldsIn, writeField } from '../hashes/fields.js';
 import { encodeAny, encodeNamedFields, namedFieldsIn, pageIn, pageOf } from '../hashes/hash-answers.js';
 import type { OpenCollection } from '../keyspace.js';
 import type { FieldQuery, FieldReader, HashChange } from '../requests.js';
@@ -37,6 +39,8 @@ export interface KnownField {
 }
 
 const SLAB = new ByteSlab();
+/** The bytes that are encoded between two pauses. */
+const PIECE_BYTES = 256 * 1024;
 
 /** An overlay's values may become part of its writes, which must not be views into the store. */
 function copyOf(view: Uint8Array): Uint8Array {
@@ -56,7 +60,16 @@ export class OverlayFields implements ChangedFields {
   /** The decoded form that the last command left, which is valid while the fields change only through it. */
   opened: OpenCollection | undefined;
   /** The fields by name in Latin-1. New fields are in insertion order. */
-  private readonly known = new Map<string, KnownField>();
+  private readonly known = new LargeMap<KnownField>();
+  /** The number and size of the fields whose values differ from the stored ones. */
+  changedCount = 0;
+  changedBytes = 0;
+  private addedCount = 0;
+  /** False while the fields of a new collection are only in `listed`. Until `index` has run, they can only be read whole. */
+  isIndexed = true;
+  /** The results of `listAll` and `encodeAll`, until the next change. */
+  private listed: readonly Field[] | undefined;
+  private encoded: Uint8Array | undefined;
 
   constructor(of: Collection, stored?: StoredFields) {
     this.of = of;
@@ -77,7 +90,7 @@ export class OverlayFields implements ChangedFields {
     const text = toLatin1(name);
     const field = this.fieldOf(text, name);
     const isNew = field.value === undefined;
-    if (isNew && this.known.delete(text)) this.known.set(text, field);
+    if (isNew) this.known.setLast(text, field);
     this.put(field, value);
     field.expiresAtMs = expiresAtMs;
     return isNew;
@@ -106,7 +119,7 @@ export class OverlayFields implements ChangedFields {
   /** Returns whether the collection would be small without its large elements, and fits in one reply with them. */
   admitsWholeRead(): boolean {
     let largeBytes = this.stored?.overflowBytes ?? 0;
-    for (const { name, value } of this.changed())
+    for (const { name, value } of this.isIndexed ? this.changed() : (this.listed ?? []))
       if (value !== undefined && name.length + value.length > LIMITS.largeElementBytes)
         largeBytes += name.length + value.length;
     return this.valueBytes <= Math.min(LIMITS.maxDeliveredBytes, largeBytes) + LIMITS.maxTransactionBytes;
@@ -126,45 +139,102 @@ export class OverlayFields implements ChangedFields {
   private answerAboutMany(question: Exclude<FieldQuery, { type: 'fields' }>): Uint8Array | null {
     const { stored, of } = this;
     if (stored !== undefined && this.changeCount === 0) return this.query(question);
-    const added = this.changed().flatMap(({ name, value, expiresAtMs, stored: old }) =>
-      value && !old ? [{ name, value, expiresAtMs }] : [],
-    );
-    const ask = (asked: FieldQuery): Field[] => this.asTheyAre(fieldsIn(this.query(asked) ?? EMPTY_BYTES));
     switch (question.type) {
       case 'all':
-        return encodeFields([...ask(question), ...added]);
+        return finished(this.encodeAll());
       case 'any':
-        return encodeAny(of, encodeFields([...ask({ type: 'all', of }), ...added]));
+        return encodeAny(of, finished(this.encodeAll()));
       case 'some': {
-        // New ones have their share of the places.
-        const one = added[question.at % this.fieldCount];
-        return encodeFields(one === undefined ? ask(question) : [one]);
+        // New fields get their share of the positions.
+        const at = question.at % this.fieldCount;
+        return encodeFields(
+          at < this.addedCount
+            ? this.added().slice(at, at + 1)
+            : this.asTheyAre(fieldsIn(this.query(question) ?? EMPTY_BYTES)),
+        );
       }
       case 'page': {
         const { next, fields } = pageIn(this.query(question));
-        return pageOf(next, encodeFields([...this.asTheyAre(fields), ...(next === 0 ? added : [])]));
+        return pageOf(next, encodeFields([...this.asTheyAre(fields), ...(next === 0 ? this.added() : [])]));
       }
     }
   }
 
-  /** Returns a new collection with the same fields. */
-  copy(): OverlayFields {
-    const copy = new OverlayFields(this.of);
-    for (const field of fieldsIn(this.answer({ type: 'all', of: this.of }) ?? EMPTY_BYTES)) copy.set(field);
-    return copy;
+  get knownCount(): number {
+    return this.known.size;
+  }
+
+  get isSlowToList(): boolean {
+    return this.listed === undefined && this.isLarge;
+  }
+
+  get isSlowToEncode(): boolean {
+    return this.encoded === undefined && this.changeCount > 0 && this.isLarge;
+  }
+
+  private get isLarge(): boolean {
+    return this.fieldCount + this.known.size > ITEMS_A_PIECE || this.valueBytes > PIECE_BYTES;
+  }
+
+  /** Returns the current fields. */
+  *listAll(): Paced<readonly Field[]> {
+    if (this.listed !== undefined) return this.listed;
+    const fields: Field[] = [];
+    const { known, changeCount } = this;
+    yield* forEachPaced(eachFieldIn(this.query({ type: 'all', of: this.of }) ?? EMPTY_BYTES), (field) =>
+      pushExisting(fields, (changeCount > 0 && known.get(toLatin1(field.name))) || field),
+    );
+    yield* forEachPaced(known.values(), (field) => field.stored ?? pushExisting(fields, field));
+    return (this.listed = fields);
+  }
+
+  *encodeAll(): Paced<Uint8Array> {
+    if (this.encoded !== undefined) return this.encoded;
+    const fields = yield* this.listAll();
+    let [size, at, pausedAt] = [0, 0, 0];
+    yield* forEachPaced(fields, (field) => (size += fieldBytes(field)));
+    const bytes = new Uint8Array(size);
+    for (const field of fields) {
+      for (at = writeField(bytes, at, field); at > pausedAt + PIECE_BYTES; pausedAt = at) yield;
+    }
+    return (this.encoded = bytes);
+  }
+
+  /**
+   * Fills a new collection. Most large ones are written without being read, so they are not indexed yet.
+   * @param fields Their names must be distinct.
+   */
+  adopt(fields: readonly Field[]): this {
+    this.listed = fields;
+    this.isIndexed = false;
+    this.fieldCount = this.changeCount = this.changedCount = this.addedCount = fields.length;
+    for (const field of fields) this.valueBytes += fieldBytes(field);
+    this.changedBytes = this.valueBytes;
+    return this;
+  }
+
+  *index(): Paced<void> {
+    yield* forEachPaced(this.listed ?? [], ({ name, value, expiresAtMs }) =>
+      this.known.set(toLatin1(name), { name, stored: undefined, storedExpiry: undefined, value, expiresAtMs }),
+    );
+    this.isIndexed = true;
   }
 
   /**
    * Returns the changes that bring the stored collection to this state, or that create a new one.
    * @param isDeferred Whether the stored collection may be gone when they are applied, and must then stay so.
    */
-  changes(isDeferred = false): readonly HashChange[] {
+  *changes(isDeferred: boolean): Paced<readonly HashChange[]> {
     const { of } = this;
+    if (!this.isIndexed) return [{ type: 'set', fields: this.listed ?? [], of }];
     const fields: Field[] = [];
     const names: Uint8Array[] = [];
-    for (const { name, value, expiresAtMs } of this.changed()) {
-      if (value === undefined) names.push(name);
-      else fields.push({ name, value, expiresAtMs });
+    let count = 0;
+    for (const field of this.known.values()) {
+      if (++count % ITEMS_A_PIECE === 0) yield;
+      if (!isChanged(field)) continue;
+      if (field.value === undefined) names.push(field.name);
+      else pushExisting(fields, field);
     }
     if (fields.length + names.length === 0) return [];
     if (this.stored !== undefined && (of !== 'hash' || isDeferred)) return [{ type: 'edit', fields, names, of }];
@@ -176,29 +246,40 @@ export class OverlayFields implements ChangedFields {
   }
 
   private changed(): readonly KnownField[] {
-    const changed: KnownField[] = [];
-    if (this.changeCount > 0)
-      for (const field of this.known.values())
-        if (field.value !== field.stored || (field.value !== undefined && field.expiresAtMs !== field.storedExpiry))
-          changed.push(field);
-    return changed;
+    return this.changeCount === 0 ? [] : [...this.known.values()].filter(isChanged);
+  }
+
+  private added(): readonly Field[] {
+    const fields: Field[] = [];
+    if (this.addedCount > 0)
+      for (const field of this.known.values()) if (field.stored === undefined) pushExisting(fields, field);
+    return fields;
   }
 
   private asTheyAre(stored: readonly Field[]): Field[] {
     const fields: Field[] = [];
-    for (const field of stored) {
-      const { name, value, expiresAtMs } = this.known.get(toLatin1(field.name)) ?? field;
-      if (value !== undefined) fields.push({ name, value, expiresAtMs });
-    }
+    for (const field of stored) pushExisting(fields, this.known.get(toLatin1(field.name)) ?? field);
     return fields;
   }
 
   put(field: KnownField, value: Uint8Array | undefined): void {
-    const { name, value: old } = field;
-    this.fieldCount += (value ? 1 : 0) - (old ? 1 : 0);
-    this.valueBytes += (value ? fieldBytes({ name, value }) : 0) - (old ? fieldBytes({ name, value: old }) : 0);
-    this.changeCount++;
+    this.count(field, -1);
     field.value = value;
+    this.count(field, 1);
+    this.changeCount++;
+    this.listed = this.encoded = undefined;
+  }
+
+  private count({ name, value, stored }: KnownField, sign: 1 | -1): void {
+    const bytes = value === undefined ? name.length : fieldBytes({ name, value });
+    if (value !== stored) {
+      this.changedCount += sign;
+      this.changedBytes += sign * bytes;
+    }
+    if (value === undefined) return;
+    this.fieldCount += sign;
+    this.valueBytes += sign * bytes;
+    if (stored === undefined) this.addedCount += sign;
   }
 
   /** @param text The name in Latin-1. */
@@ -228,4 +309,12 @@ export class OverlayFields implements ChangedFields {
       return field;
     });
   }
+}
+
+function isChanged({ value, stored, expiresAtMs, storedExpiry }: KnownField): boolean {
+  return value !== stored || (value !== undefined && expiresAtMs !== storedExpiry);
+}
+
+function pushExisting(fields: Field[], { name, value, expiresAtMs }: Field | KnownField): void {
+  if (value !== undefined) fields.push({ name, value, expiresAtMs });
 }

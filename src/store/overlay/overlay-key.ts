@@ -6,6 +6,7 @@ import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
 import type { ValueKeys } from '../commands/command.js';
 import { partOf } from '../commands/get.js';
 import type { Present } from '../commands/write-options.js';
@@ -15,6 +16,7 @@ import {
   ALWAYS,
   FOREVER,
   type GetRequest,
+  type HashChange,
   type KeyRequest,
   type Lifetime,
   type ReadReply,
@@ -55,10 +57,22 @@ export interface RemoteKeys {
 export interface KeyListener {
   onCreated(key: Uint8Array): void;
   onDeleted(key: Uint8Array): void;
-  /** Returns whether a string above `LIMITS.maxTransactionBytes` may be read whole. It may throw to abort the program. */
-  admitsLargeString(bytes: number): boolean;
+  /** Returns whether a value above `LIMITS.maxTransactionBytes` may be read whole. It may throw to abort the program. */
+  admitsWholeRead(bytes: number, isString: boolean): boolean;
+  /** Does long work that the command needs. It may throw instead, and repeat the command after pacing the work. */
+  prepare(work: Paced<unknown>): void;
   /** Is told the size of the large elements that are read. It may throw to abort the program. */
   onLargeElements(bytes: number): void;
+}
+
+/** What a request has read from the store, and what its effects write. Neither counts the same bytes twice. */
+export class Usage {
+  readBytes = 0;
+  writtenBytes = 0;
+  writtenKeys = 0;
+  writtenFields = 0;
+  /** The number of write requests and saves. */
+  writes = 0;
 }
 
 export class OverlayKey implements ValueKeys {
@@ -91,11 +105,16 @@ export class OverlayKey implements ValueKeys {
   private earlier: KeyRequest[] | undefined;
   /** Set while parts of the string are overwritten. `first` are the writes that produce what they apply to. */
   private patched: { readonly string: PatchedString; readonly first: readonly KeyRequest[] } | undefined;
+  /** This key's share of the overlay's usage. */
+  private readBytes = 0;
+  private writtenBytes = 0;
+  private writtenFields = 0;
   private readonly read: ReadKey;
   private readonly overlay: {
     readonly listener: KeyListener | undefined;
     readonly remote: RemoteKeys | undefined;
     readonly allowsLargeElements: boolean;
+    readonly usage: Usage;
   };
 
   /** @param isStoreStill Whether the store stays unchanged for as long as the key is used. */
@@ -165,8 +184,7 @@ export class OverlayKey implements ValueKeys {
   /** Returns the value of a string. Its bytes must not be modified. */
   value(): Uint8Array {
     if (typeof this.content === 'number') {
-      if (this.content > LIMITS.maxTransactionBytes && this.overlay.listener?.admitsLargeString(this.content) !== true)
-        this.checkSize();
+      this.checkSize();
       if (this.patched !== undefined) return this.patched.string.read(0, this.content);
       this.content = this.ask({ type: 'get', key: this.seen.key }) ?? EMPTY_BYTES;
     }
@@ -237,7 +255,12 @@ export class OverlayKey implements ValueKeys {
    */
   checkSize(): void {
     const most = LIMITS.maxTransactionBytes;
-    if (this.valueBytes <= most || this.fields?.admitsWholeRead() === true) return;
+    if (
+      this.valueBytes <= most ||
+      this.overlay.listener?.admitsWholeRead(this.valueBytes, this.fields === undefined) === true
+    )
+      return;
+    if (this.fields?.admitsWholeRead() === true) return;
     const told = `the value of ${Buffer.from(nameOf(this.seen.key)).toString().slice(0, 200)} has ${this.valueBytes} bytes`;
     const limit =
       this.fields === undefined ? `${LIMITS.maxScriptLargeStringBytes} bytes of large strings` : `values of ${most}`;
@@ -292,6 +315,7 @@ export class OverlayKey implements ValueKeys {
    * @param short The write itself, if its effect does not depend on when it runs.
    */
   beginWrite(script: number, short?: KeyRequest): void {
+    if (!this.isWritten) this.overlay.usage.writtenKeys++;
     if (this.overlay.remote !== undefined) return void (this.isWritten = true);
     const isNext = script !== this.writtenBy && this.isReplaced && this.content instanceof Uint8Array;
     if (isNext) (this.earlier ??= []).push(...this.ownWrites(false));
@@ -300,16 +324,35 @@ export class OverlayKey implements ValueKeys {
     this.writtenBy = script;
   }
 
+  /** Updates the overlay's usage. */
+  endWrite(): void {
+    const {
+      fields,
+      patched,
+      overlay: { usage },
+    } = this;
+    const bytes =
+      this.seen.key.length +
+      (fields?.changedBytes ?? patched?.string.changedBytes ?? (this.isReplaced ? this.valueBytes : 0));
+    const count = fields?.changedCount ?? 0;
+    usage.writes++;
+    usage.writtenBytes += bytes - this.writtenBytes;
+    usage.writtenFields += count - this.writtenFields;
+    this.writtenBytes = bytes;
+    this.writtenFields = count;
+  }
+
   /**
    * Returns the writes that bring the key to its current state, after stored collections have been edited and renamed.
    * @param isClean Whether the store has nothing under the key at that point.
+   * @param changes The changes of its collection.
    */
-  lastWrites(isClean: boolean): readonly KeyRequest[] {
-    const own = this.ownWrites(isClean);
+  lastWrites(isClean: boolean, changes: readonly HashChange[]): readonly KeyRequest[] {
+    const own = this.ownWrites(isClean, changes);
     return this.earlier === undefined || this.fields !== undefined ? own : [...this.earlier, ...own];
   }
 
-  private ownWrites(isClean: boolean): readonly KeyRequest[] {
+  private ownWrites(isClean: boolean, changes: readonly HashChange[] = []): readonly KeyRequest[] {
     const { content, fields, expiresAtMs, seen } = this;
     const { key } = seen;
     const deletion = { type: 'delete', key, condition: ALWAYS } as const;
@@ -334,7 +377,7 @@ export class OverlayKey implements ValueKeys {
       ];
     }
     if (fields.stored !== undefined) return expiry(fields.stored.expiresAtMs);
-    const made = fields.changes().map((change): KeyRequest => ({ type: 'change-hash', key, change }));
+    const made = changes.map((change): KeyRequest => ({ type: 'change-hash', key, change }));
     return [...(isClean ? [] : [deletion]), ...made, ...expiry(Infinity)];
   }
 
@@ -342,6 +385,9 @@ export class OverlayKey implements ValueKeys {
     const reply = this.read(request);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     assert(reply.type === 'get', 'a get is answered by a get');
+    const bytes = Math.min(reply.value?.length ?? 0, this.storedBytes - this.readBytes);
+    this.readBytes += bytes;
+    this.overlay.usage.readBytes += bytes;
     return reply.value;
   }
 }

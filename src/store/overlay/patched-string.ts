@@ -25,6 +25,10 @@ export class PatchedString {
     this.readBase = readBase;
   }
 
+  get changedBytes(): number {
+    return this.chunks.size * CHUNK_BYTES;
+  }
+
   /** Returns a copy of a range, with zeros beyond the end. */
   read(from: number, end: number): Uint8Array {
     const bytes = new Uint8Array(end - from);

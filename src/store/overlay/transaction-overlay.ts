@@ -6,6 +6,7 @@
 import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
+import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import type { Collection } from '../collection.js';
 import { applyChange, namesOf } from '../commands/change-hash.js';
 import type { RequestOf, ValueWriteCommand } from '../commands/command.js';
@@ -26,7 +27,7 @@ import {
 } from '../requests.js';
 import { type CollectionHost, OverlayCollection } from './overlay-collection.js';
 import { OverlayFields } from './overlay-fields.js';
-import { type KeyListener, OverlayKey, type ReadKey, type RemoteKeys } from './overlay-key.js';
+import { type KeyListener, OverlayKey, type ReadKey, type RemoteKeys, Usage } from './overlay-key.js';
 import { CHUNK_BYTES } from './patched-string.js';
 
 export type { KeyListener, ReadKey };
@@ -48,13 +49,14 @@ export class TransactionOverlay implements CollectionHost {
   remote: RemoteKeys | undefined;
   /** The collections that the running command has changed. */
   private unsaved: OverlayCollection[] = [];
-  private keys = new Map<string, OverlayKey>();
+  private keys = new LargeMap<OverlayKey>();
   /** The most recently requested key. A command requests its key several times with the same bytes. */
   private last: { readonly key: Uint8Array; readonly drafted: OverlayKey } | undefined;
   /** The renames of stored collections, in order. */
   private renames: KeyRequest[] = [];
   private read = READ_NOTHING;
-  private nowMs = 0;
+  nowMs = 0;
+  usage = new Usage();
   private script = 0;
   /** The keys that a long script deleted without finding them. Nothing else is kept about them. */
   private absent: LargeMap<true> | undefined;
@@ -67,8 +69,9 @@ export class TransactionOverlay implements CollectionHost {
    * @param nowMs The time for all subsequent requests.
    * @param knowsCollections The value in the store's `MemoryRules`.
    */
-  begin(read: ReadKey, nowMs: number, knowsCollections = false): void {
-    this.keys = new Map();
+  begin(read: ReadKey, nowMs: number, knowsCollections = false, remote?: RemoteKeys): void {
+    this.remote = remote;
+    this.keys = new LargeMap();
     this.last = undefined;
     this.renames = [];
     this.unsaved = [];
@@ -76,6 +79,15 @@ export class TransactionOverlay implements CollectionHost {
     this.read = read;
     this.nowMs = nowMs;
     this.knowsCollections = knowsCollections;
+  }
+
+  /** Starts counting the usage of a request, which may be a batch of programs. */
+  beginRequest(): void {
+    this.usage = new Usage();
+  }
+
+  get keyCount(): number {
+    return this.keys.size;
   }
 
   /** Marks the start of another client request. */
@@ -113,6 +125,7 @@ export class TransactionOverlay implements CollectionHost {
     const key = this.keyOf(name);
     if (key.content !== undefined && key.fields?.of !== of) throw wrongTypeError(key.fields?.of);
     const fields = key.fields ?? new OverlayFields(of);
+    this.index(fields);
     // A collection keeps its kind, so the same function has decoded it.
     if (fields.opened?.isReusable === true) return fields.opened as Open;
     return (fields.opened = decode(new OverlayCollection(this, key, fields)));
@@ -137,6 +150,7 @@ export class TransactionOverlay implements CollectionHost {
     key.beginWrite(this.script);
     if (fields.fieldCount === 0) key.delete();
     else if (key.content === undefined) key.put(key.seen.key, fields, Infinity);
+    key.endWrite();
   }
 
   /** Undoes the changes to open collections that the last command has not saved. */
@@ -169,30 +183,23 @@ export class TransactionOverlay implements CollectionHost {
    * of the change can be determined in advance.
    */
   changes(): readonly KeyRequest[] {
-    const turns = this.changesTimeSliced(Infinity);
-    for (;;) {
-      const { value } = turns.next();
-      if (value !== undefined) return value;
-    }
+    return finished(this.changesPaced());
   }
 
-  /** Like `changes`, but yields after every `keysATurn` keys. */
-  *changesTimeSliced(keysATurn: number): Generator<undefined, readonly KeyRequest[]> {
+  *changesPaced(): Paced<readonly KeyRequest[]> {
     const edits: KeyRequest[] = [];
     const last: KeyRequest[] = [];
     const deletes: KeyRequest[] = [];
     let count = 0;
     for (const key of this.keys.values()) {
-      if (++count % keysATurn === 0) yield;
+      for (count += 1 + (key.fields?.knownCount ?? 0); count >= ITEMS_A_PIECE; count = 0) yield;
       if (!key.isWritten) continue;
       const { fields, seen } = key;
-      if (fields?.stored !== undefined) {
-        for (const change of fields.changes(this.remote !== undefined))
-          edits.push({ type: 'change-hash', key: fields.stored.key, change });
-      }
-      (key.content === undefined ? deletes : last).push(
-        ...key.lastWrites(seen.version === 0 && this.renames.length === 0),
-      );
+      const changes = fields === undefined ? [] : yield* fields.changes(this.remote !== undefined);
+      if (fields?.stored !== undefined)
+        for (const change of changes) edits.push({ type: 'change-hash', key: fields.stored.key, change });
+      for (const write of key.lastWrites(seen.version === 0 && this.renames.length === 0, changes))
+        (key.content === undefined ? deletes : last).push(write);
     }
     return edits.concat(this.renames, last, deletes);
   }
@@ -272,7 +279,10 @@ export class TransactionOverlay implements CollectionHost {
     if (content === undefined) return { type: 'get', value: null, version: 0 };
     if (hash?.type !== 'any' && fields?.of !== (hash && (hash.of ?? 'hash'))) return wrongType(fields?.of);
     if (fields !== undefined && hash !== undefined) {
-      if (hash.type === 'all' || hash.type === 'any') key.checkSize();
+      if (hash.type === 'all' || hash.type === 'any') {
+        key.checkSize();
+        if (fields.isSlowToEncode) this.listener?.prepare(fields.encodeAll());
+      } else this.index(fields);
       return { type: 'get', value: fields.answer(hash), version };
     }
     if (hash !== undefined) return { type: 'get', value: encodeAny(undefined, key.value()), version };
@@ -287,6 +297,8 @@ export class TransactionOverlay implements CollectionHost {
     } catch (error) {
       if (error instanceof DcacheError && error.code === 'WRONG_TYPE') return rejected(error.code, error.message);
       throw error;
+    } finally {
+      key.endWrite();
     }
   }
 
@@ -296,8 +308,12 @@ export class TransactionOverlay implements CollectionHost {
     const of = change.of ?? 'hash';
     if (key.content !== undefined && key.fields?.of !== of) return wrongType(key.fields?.of);
     const fields = key.fields ?? new OverlayFields(of);
+    this.index(fields);
     if (fields.stored !== undefined) fields.readAhead(namesOf(change));
-    const result = applyChange(fields, change);
+    const isAdopted = key.content === undefined && change.type === 'set' && change.isDistinct === true;
+    const result = isAdopted
+      ? { count: fields.adopt(change.fields).fieldCount, value: null }
+      : applyChange(fields, change);
     fields.opened = undefined;
     this.onSaved(key, fields);
     // Version 0 means that the collection is gone, so a new one must not have it.
@@ -314,13 +330,23 @@ export class TransactionOverlay implements CollectionHost {
       this.renames.push({ type: 'change-hash', key, change: { type: 'rename', from: from.seen.key, of } });
     } else if (stored !== undefined) {
       from.checkSize();
-      fields = fields.copy();
+      if (fields.isSlowToList) this.listener?.prepare(fields.listAll());
+      fields = new OverlayFields(of).adopt(finished(fields.listAll()));
     }
     // The decoded form writes to the old key.
     fields.opened = undefined;
     const { expiresAtMs } = from;
     from.beginWrite(this.script);
     from.delete();
-    return { type: 'change-hash', count: 0, value: null, version: to.put(key, fields, expiresAtMs) };
+    const version = to.put(key, fields, expiresAtMs);
+    from.endWrite();
+    to.endWrite();
+    return { type: 'change-hash', count: 0, value: null, version };
+  }
+
+  private index(fields: OverlayFields): void {
+    if (fields.isIndexed) return;
+    if (this.listener === undefined) finished(fields.index());
+    else this.listener.prepare(fields.index());
   }
 }

@@ -1,5 +1,6 @@
 /** Tests scripts from the client's side: their replies and their lasting effects. */
 import { describe, expect, test } from 'vitest';
+import type { Bounds } from '../../../src/lua/machine.js';
 import { COMMANDS } from '../../../src/redis/commands/command-table.js';
 import { type CommandReplies, decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
@@ -11,10 +12,13 @@ import { RECORDED, SOME_SCRIPTS } from './some-scripts.js';
 const ONE = { keys: ['k'] };
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
+/** Below cluster version 10 the limits of one step are final. staged-run.test.ts covers the later ones. */
+const unstagedCache = (bounds?: Bounds): EmptyCache => Object.assign(new EmptyCache(bounds), { clusterVersion: 9 });
+
 test('scripts are answered as by Redis, in both versions of the protocol', () => {
   const call = { keys: ['a', 'b'], args: ['x', '10', '\xff'] };
   const answers = SOME_SCRIPTS.map((text) => {
-    const [older, newer] = ([2, 3] as const).map((protocol) => new EmptyCache().run(text, { ...call, protocol }));
+    const [older, newer] = ([2, 3] as const).map((protocol) => unstagedCache().run(text, { ...call, protocol }));
     return [text, older === newer ? older : [older, newer]];
   });
   expect(Object.fromEntries(answers)).toEqual(RECORDED);
@@ -43,7 +47,7 @@ describe('what remains of a script', () => {
   });
 
   test('that goes on for too long is nothing', () => {
-    const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
+    const cache = unstagedCache({ steps: 10_000, bytes: 1_000_000 });
     cache.set('k', 'before');
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 'after') while true do pcall(error) end", ONE);
     expect(encodedReply).toBe('-ERR the script takes too much time and was stopped; nothing was changed\r\n');
@@ -52,7 +56,7 @@ describe('what remains of a script', () => {
   });
 
   test('that goes on for too long is nothing, however much of it stands in one loop', () => {
-    const cache = new EmptyCache({ steps: 10_000, bytes: 1_000_000 });
+    const cache = unstagedCache({ steps: 10_000, bytes: 1_000_000 });
     const loop = (body: string): string => cache.run(`local x, t = 1, {a = 1} for i = 1, 1000 do ${body} end return x`);
     expect(loop('x = x + 1')).toBe(':1001\r\n');
     for (const part of ['x = x + 1 ', 'x = t.a ', 'x = x ^ 1 ', 'if x == 2 then x = 1 end ', 'while x == 2 do end ']) {
@@ -72,7 +76,7 @@ describe('what remains of a script', () => {
     "redis.call('COPY', KEYS[2], KEYS[4], 'REPLACE')",
     'local a = text < other',
   ])('that handles much at a time for too long is nothing: %s', (work) => {
-    const cache = new EmptyCache({ steps: 1_000_000, bytes: 1e9 });
+    const cache = unstagedCache({ steps: 1_000_000, bytes: 1e9 });
     const call = { keys: ['a', 'hash', 'text', 'other'] };
     cache.run("for i = 1, 2000 do redis.call('HSET', KEYS[2], i, i) end", call);
     cache.run("redis.call('SET', KEYS[3], ('x'):rep(100000))", call);
@@ -86,11 +90,11 @@ describe('what remains of a script', () => {
 
   test('may turn a hundred thousand numbers into text', () => {
     const text = "local s = '' for i = 1, 50000 do s = tostring(i) .. i end return s";
-    expect(new EmptyCache().run(text)).toBe('$10\r\n5000050000\r\n');
+    expect(unstagedCache().run(text)).toBe('$10\r\n5000050000\r\n');
   });
 
   test('that takes too much memory is nothing', () => {
-    const cache = new EmptyCache({ steps: Infinity, bytes: 1_000_000 });
+    const cache = unstagedCache({ steps: Infinity, bytes: 1_000_000 });
     const encodedReply = cache.run("redis.call('SET', KEYS[1], 1) local s = 'x' while true do s = s .. s end", ONE);
     expect(encodedReply).toBe('-ERR the script takes too much memory and was stopped; nothing was changed\r\n');
     expect(cache.get('k')).toBeNull();
@@ -106,7 +110,7 @@ describe('what remains of a script', () => {
     "return redis.sha1hex(string.rep('x', 16000000))",
     "return string.format('%s', string.rep('x', 9000000)) .. string.rep('y', 9000000)",
   ])('that would take for ever or all memory is nothing: %s', (text) => {
-    expect(new EmptyCache().run(text)).toMatch(/^-ERR the script takes too much (time|memory)/);
+    expect(unstagedCache().run(text)).toMatch(/^-ERR the script takes too much (time|memory)/);
   });
 
   test.each([
@@ -114,7 +118,7 @@ describe('what remains of a script', () => {
     'local t = {} for i = 1, 60 do t = {t, t} end return t',
     "local t = string.rep('x', 100000) for i = 1, 9 do t = {t, t, t, t} end return t",
   ])('that answers too much is nothing: %s', (text) => {
-    const cache = new EmptyCache();
+    const cache = unstagedCache();
     const encodedReply = cache.run(`redis.call('SET', KEYS[1], 1) ${text}`, ONE);
     expect(encodedReply).toBe('-ERR the reply of the script exceeds 1048576 bytes; nothing was changed\r\n');
     expect(cache.get('k')).toBeNull();
@@ -184,7 +188,7 @@ test('a key whose time is over does not exist', () => {
 });
 
 test('a value that would take long to copy is refused', () => {
-  const cache = new EmptyCache();
+  const cache = unstagedCache();
   const value = Buffer.alloc(1024 * 1024 + 1);
   const set = {
     type: 'set',
@@ -202,7 +206,7 @@ test('a value that would take long to copy is refused', () => {
 });
 
 test('a script that would take long to compile is refused', () => {
-  const cache = new EmptyCache();
+  const cache = unstagedCache();
   expect(cache.run(`return 1 --${' '.repeat(64 * 1024)}`)).toMatch(
     /^-ERR the script has \d+ bytes, at most 65536 are allowed/,
   );
@@ -262,7 +266,7 @@ test.each([
 ])(
   '%s of many leaves its turn to go in steps, but not in a transaction that has to be one',
   (line, add, words, size) => {
-    const cache = new EmptyCache();
+    const cache = unstagedCache();
     const fill = `local words = {}
     for i = 0, 499 do for _ = 1, ${words} do words[#words + 1] = ARGV[1] + i end end
     return redis.call('${add}', KEYS[1], unpack(words))`;

@@ -1,0 +1,76 @@
+/** Divides a command that repeats its last arguments into commands with the same combined effect and reply. */
+import { checkKey } from '../../store/request-checks.js';
+import { isList, type Reply } from '../resp/replies.js';
+import { arg, type Command, type RepeatedElements } from './command.js';
+
+/** The size of a chunk: a few milliseconds of work. */
+const CHUNK_WORDS = 1_000;
+const CHUNK_BYTES = 1024 * 1024;
+
+export interface Chunking {
+  /** The number of leading arguments, which every chunk repeats. */
+  readonly start: number;
+  readonly width: number;
+  /** All elements are checked before the first chunk runs. */
+  readonly check?: RepeatedElements['check'];
+  readonly reply: RepeatedElements['reply'] | 'list';
+}
+
+const COUNTED_KEYS: Chunking = { start: 0, width: 1, reply: 'sum' };
+const LOOKUPS: Chunking = { start: 1, width: 1, reply: 'list' };
+const PUSHES: Chunking = { start: 1, width: 1, reply: 'last' };
+
+/** The commands that have no `elements`, because they may be divided only within an atomic unit. */
+const BY_NAME: ReadonlyMap<string, Chunking> = new Map([
+  ['del', COUNTED_KEYS],
+  ['unlink', COUNTED_KEYS],
+  ['exists', COUNTED_KEYS],
+  ['touch', COUNTED_KEYS],
+  ['mset', { start: 0, width: 2, reply: 'last', check: (args, at) => checkKey(arg(args, at)) }],
+  ['hmget', LOOKUPS],
+  ['smismember', LOOKUPS],
+  ['zmscore', LOOKUPS],
+  ['geopos', LOOKUPS],
+  ['geohash', LOOKUPS],
+  ['lpushx', PUSHES],
+  ['rpushx', PUSHES],
+]);
+
+/**
+ * Returns undefined if the command runs whole.
+ * @throws CommandError if the arguments before the elements are invalid.
+ */
+export function chunkingOf({ name, elements }: Command, args: readonly Buffer[]): Chunking | undefined {
+  if (args.length <= CHUNK_WORDS && args.reduce((sum, { length }) => sum + length, 0) <= CHUNK_BYTES) return undefined;
+  const chunking = elements === undefined ? BY_NAME.get(name) : { ...elements, start: elements.start(args) };
+  // The handler reports an incomplete element.
+  return chunking && args.length > chunking.start && (args.length - chunking.start) % chunking.width === 0
+    ? chunking
+    : undefined;
+}
+
+export function* chunksOf(args: readonly Buffer[], { start, width }: Chunking): Generator<readonly Buffer[], void> {
+  for (let at = start; at < args.length;) {
+    const chunk = args.slice(0, start);
+    for (let bytes = 0; at < args.length && chunk.length < start + CHUNK_WORDS && bytes < CHUNK_BYTES;) {
+      for (const end = at + width; at < end; at++) {
+        chunk.push(arg(args, at));
+        bytes += arg(args, at).length;
+      }
+    }
+    yield chunk;
+  }
+}
+
+export function joinReplies(replies: readonly Reply[], { reply }: Chunking): Reply {
+  switch (reply) {
+    case 'last':
+      return replies.at(-1) ?? null;
+    case 'sum':
+      return replies.reduce((sum: number, each) => sum + Number(each), 0);
+    case 'max':
+      return replies.reduce((max: number, each) => Math.max(max, Number(each)), 0);
+    case 'list':
+      return new Array<Reply>().concat(...replies.filter(isList));
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * Runs the programs of one request within one event-loop iteration. A run that exceeds its budget is stopped without
+ * any effect, and its sender repeats it as a staged batch.
+ */
+import { MalformedBytes } from '../../base/byte-reader.js';
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { ITEMS_A_PIECE } from '../../base/paced.js';
+import { type Bounds, Stopped } from '../../lua/machine.js';
+import type { KeyRequest, Script } from '../../store/requests.js';
+import type { ScriptAnswer } from '../../store/scripts.js';
+import { type ListRun, runCommands } from '../exec/command-list.js';
+import { DeclaredKeys } from '../exec/declared-keys.js';
+import { DeliveryQuota, DeliveryTooLarge } from '../exec/delivery-quota.js';
+import { Executor, type Meter } from '../exec/executor.js';
+import { LoneBatch } from '../exec/lone-command.js';
+import type { Reply } from '../resp/replies.js';
+import { AnswerTooLong, luaReply } from './lua-replies.js';
+import type { EntryPoint, LuaRuntime } from './lua-runtime.js';
+import { type BatchedProgram, decodeBatch, encodeBatchResults } from './program-batch.js';
+import { type EngineDeps, keyText, type ProgramRun, stopped, TOO_MUCH, withUnstorable } from './program-run.js';
+import { type CommandList, decodeProgram, type Program, splitDeliveryLimit, textOf } from './program.js';
+import { type PublishedMessage, withMessages } from './published.js';
+import { type ScriptHost, stepsOfWork } from './redis-library.js';
+
+/** A command list is charged for a field as for this many bytes, so that it handles about 30,000. */
+const FIELD_BYTES = 576;
+/** The share of the step limit after which a script gives up, so that little work is lost. */
+const STEP_SHARE = 0.5;
+/** These limit the effects, which are applied in one event-loop iteration too. */
+const MAX_WRITTEN_KEYS = 2_048;
+const MAX_WRITTEN_FIELDS = 4_096;
+const MAX_COMMAND_WORDS = 16_384;
+
+/** Signals that a program is too large for one step. A script cannot catch this. */
+class NeedsStaging extends Error {}
+
+function needsStaging(): never {
+  throw new NeedsStaging();
+}
+
+export class OneStepRun {
+  protected readonly engine: EngineDeps;
+  protected readonly run: ProgramRun;
+  protected readonly lua: LuaRuntime;
+  protected readonly bounds: Bounds;
+  /** The remaining budget of the request: steps for scripts, and bytes for command lists. */
+  protected stepsLeft: number;
+  protected bytesLeft: number = LIMITS.maxScriptMemoryBytes;
+
+  constructor(engine: EngineDeps, run: ProgramRun, lua: LuaRuntime, bounds: Bounds) {
+    this.engine = engine;
+    this.run = run;
+    this.lua = lua;
+    this.bounds = bounds;
+    this.stepsLeft = STEP_SHARE * bounds.steps;
+  }
+
+  /** @throws KeyNeeded */
+  answer(script: Script, requests: readonly KeyRequest[]): ScriptAnswer {
+    try {
+      return this.run.end(
+        this.runRequest(
+          script,
+          requests.map(({ key }) => key),
+        ),
+      );
+    } catch (error) {
+      return this.run.end(this.stoppedBy(error));
+    }
+  }
+
+  protected stoppedBy(error: unknown): ScriptAnswer {
+    const isTooMuch =
+      error instanceof NeedsStaging ||
+      error instanceof Stopped ||
+      error instanceof AnswerTooLong ||
+      error instanceof DeliveryTooLarge ||
+      (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE');
+    return isTooMuch ? TOO_MUCH : this.run.failure(error);
+  }
+
+  /** Sets the program's delivery limit, and returns the program without it. */
+  protected takeDeliveryLimit(bytes: Uint8Array): Uint8Array {
+    const { program, limit } = splitDeliveryLimit(bytes);
+    if (limit !== Infinity) this.run.quota = new DeliveryQuota(limit);
+    return program;
+  }
+
+  private runRequest(script: Script, keys: readonly Uint8Array[]): ScriptAnswer {
+    if (script instanceof LoneBatch) {
+      return this.runAll(script.commands, ({ list, readsOnly }, i) => {
+        this.run.overlay.nextScript();
+        return runCommands(this.listRun(list, readsOnly, [keys[script.places[i]!] ?? EMPTY_BYTES]), list);
+      });
+    }
+    const { readsOnly } = script;
+    const program = this.takeDeliveryLimit(script.program);
+    const batch = decodeBatch(program);
+    if (batch === undefined) return this.runOne({ program, readsOnly }, keys);
+    return this.runAll(batch, (each) => this.runBatched(each, readsOnly, keys));
+  }
+
+  /** @param source The source of a script that arrived without its text. */
+  private runOne({ program, readsOnly }: Script, keys: readonly Uint8Array[], source?: string): ScriptAnswer {
+    this.run.overlay.nextScript();
+    const decoded = decodeProgram(program);
+    if ('commands' in decoded) return runCommands(this.listRun(decoded, readsOnly, keys), decoded);
+    return { encodedReply: this.runScript(decoded, source ?? textOf(decoded.text), readsOnly, keys), isStopped: false };
+  }
+
+  private runBatched(each: BatchedProgram, allRead: boolean, keys: readonly Uint8Array[]): ScriptAnswer {
+    const { program, readsOnly, digest, places } = each;
+    const source = this.lua.compiled.sourceOf(digest);
+    if (source === undefined && digest !== '') return stopped('the script is not cached on this node');
+    const own = places.map((place) => keys[place]).filter((key) => key !== undefined);
+    return this.runOne({ program, readsOnly: readsOnly || allRead }, own, source);
+  }
+
+  /** Runs a batch of programs, which share the budget of a single one. */
+  private runAll<Each>(batch: readonly Each[], run: (each: Each, index: number) => ScriptAnswer): ScriptAnswer {
+    const all: Uint8Array[] = [];
+    let bytes = 0;
+    for (const each of batch) {
+      const answer = this.run.unlessWanting(run(each, all.length));
+      bytes += answer.encodedReply.length;
+      if (answer.isStopped || bytes > LIMITS.maxTransactionBytes) return stopped('the scripts must be sent one by one');
+      all.push(answer.encodedReply);
+    }
+    return { encodedReply: encodeBatchResults(all), isStopped: false };
+  }
+
+  protected listRun(list: CommandList, readsOnly: boolean, keys: readonly Uint8Array[]): ListRun {
+    return {
+      executor: new Executor(this.run.listDeps({ declared: new DeclaredKeys(keys), readsOnly }, this.listMeter(list))),
+      watch: this.engine.watch,
+      runScript: (script, declared) => {
+        const program = decodeProgram(script.program);
+        if ('commands' in program) throw new MalformedBytes('a list of commands contains another');
+        const reply = this.runScript(program, textOf(program.text), script.readsOnly, declared);
+        this.run.endListedScript();
+        return reply;
+      },
+    };
+  }
+
+  private runScript(program: Program, source: string, readsOnly: boolean, keys: readonly Uint8Array[]): Uint8Array {
+    const { interpreter } = this.lua;
+    const published: PublishedMessage[] = [];
+    try {
+      const { entry, host } = this.prepare(program, source, readsOnly, keys, published);
+      try {
+        const value = interpreter.run(entry.run, { steps: this.stepsLeft, bytes: this.maxLuaBytes }, entry.parameters);
+        return withMessages(luaReply(value, program.protocol, host.protocol, this.maxReplyBytes), published);
+      } finally {
+        this.stepsLeft = interpreter.machine.stepsLeft;
+      }
+    } catch (error) {
+      return withMessages(this.lua.errorReply(error, source), published);
+    }
+  }
+
+  /** Gives a script its keys, its arguments and its commands. */
+  protected prepare(
+    program: Program,
+    source: string,
+    readsOnly: boolean,
+    keys: readonly Uint8Array[],
+    published: PublishedMessage[],
+  ): { readonly entry: EntryPoint; readonly host: ScriptHost } {
+    if (source.length > LIMITS.maxOneStepScriptBytes) this.onLongSource(source);
+    const declared = new DeclaredKeys(keys.slice(0, program.scope?.declared));
+    const names = withUnstorable(declared.all.map(keyText), program);
+    const entry = this.lua.enter(source, names, program.args.map(textOf), this.bounds);
+    this.stepsLeft -= entry.loadSteps;
+    const deps = this.run.scriptDeps(
+      program,
+      entry.flags,
+      { declared, readsOnly },
+      this.scriptMeter(program),
+      published,
+    );
+    return { entry, host: (this.lua.host = this.hostFor(new Executor(deps))) };
+  }
+
+  // The remaining members define the budget. unstaged-run.ts overrides them for older clusters.
+
+  protected get maxLuaBytes(): number {
+    return this.bounds.bytes;
+  }
+
+  protected get maxReplyBytes(): number {
+    return LIMITS.maxTransactionBytes;
+  }
+
+  protected onLongSource(_source: string): void {
+    needsStaging();
+  }
+
+  protected hostFor(executor: Executor): ScriptHost {
+    return {
+      protocol: 2,
+      log: this.engine.log,
+      command: (words): Reply => executor.execute(words),
+      commandTimeSliced: needsStaging,
+    };
+  }
+
+  protected listMeter({ commands }: CommandList): Meter {
+    for (const { length } of commands) if (length > MAX_COMMAND_WORDS) needsStaging();
+    return this.meterOf((bytes, fields) => {
+      if ((this.bytesLeft -= bytes + fields * FIELD_BYTES) < 0) needsStaging();
+    });
+  }
+
+  protected scriptMeter(_program: Program): Meter {
+    const { machine } = this.lua.interpreter;
+    return this.meterOf((bytes, fields) => machine.step(stepsOfWork(bytes, fields)));
+  }
+
+  private meterOf(onBytes: Meter['onBytes']): Meter {
+    const { usage } = this.run.overlay;
+    return {
+      // The staged run finds out whether the limit was one of this route, or a real error.
+      refusesLarge: true,
+      onBytes,
+      admitsWholeRead: needsStaging,
+      onLargeElements: needsStaging,
+      onPause: () => onBytes(0, ITEMS_A_PIECE),
+      onCommandEnd() {
+        if (usage.writtenKeys > MAX_WRITTEN_KEYS || usage.writtenFields > MAX_WRITTEN_FIELDS) needsStaging();
+      },
+    };
+  }
+}

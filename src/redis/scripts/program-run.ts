@@ -1,0 +1,169 @@
+/**
+ * Holds the state of one run of a program that is the same on every route: its delivery quota, memory claim, events and
+ * key lists. The routes add their limits (script-runner.ts, staged-run.ts).
+ */
+import { MalformedBytes } from '../../base/byte-reader.js';
+import { errorFields } from '../../base/log.js';
+import type { Features } from '../../compat/features.js';
+import { nameOf } from '../../store/databases.js';
+import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
+import type { KeyEvent } from '../../store/requests.js';
+import { type BuiltKeys, KeyNeeded, type ScriptAnswer } from '../../store/scripts.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { type Command, CommandError } from '../exec/command.js';
+import type { DeclaredKeys } from '../exec/declared-keys.js';
+import { DeliveryQuota } from '../exec/delivery-quota.js';
+import type { ExecutorDeps, Meter } from '../exec/executor.js';
+import { KeyLists } from './key-lists.js';
+import { errorText } from './lua-replies.js';
+import { MemoryClaim } from './memory-claim.js';
+import { encodeLimitUnused, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
+import type { PublishedMessage } from './published.js';
+import type { ScriptLog } from './redis-library.js';
+
+/** What all programs on a node share. */
+export interface EngineDeps {
+  /** The commands that programs may call. */
+  readonly table: ReadonlyMap<string, Command>;
+  readonly log: ScriptLog;
+  /** The subscribers to key changes on this node. */
+  readonly watch: KeyWatch | undefined;
+  readonly features: Features;
+}
+
+/** The keys and permissions of a script or command list. */
+export interface Access {
+  readonly declared: DeclaredKeys;
+  readonly readsOnly: boolean;
+}
+
+export const TOO_MUCH: ScriptAnswer = { encodedReply: TOO_MUCH_AT_ONCE, isStopped: true };
+
+const ALL_LOCAL: BuiltKeys = () => true;
+
+export class ProgramRun {
+  readonly overlay: TransactionOverlay;
+  quota = new DeliveryQuota();
+  /** Undefined while there are no subscribers. */
+  private readonly events: KeyEvent[] | undefined;
+  private readonly engine: EngineDeps;
+  private readonly features: Features;
+  private readonly isHere: BuiltKeys;
+  private readonly claim = new MemoryClaim();
+  /** The key lists of the running script, set once it has called KEYS. */
+  private lists: KeyLists | undefined;
+
+  constructor(engine: EngineDeps, overlay: TransactionOverlay, isHere = ALL_LOCAL) {
+    this.engine = engine;
+    this.features = engine.features;
+    this.overlay = overlay;
+    this.isHere = isHere;
+    this.events = engine.watch?.wantsEvents === true ? [] : undefined;
+    overlay.allowsCompactTrees = this.features.compactTrees;
+    overlay.allowsLargeElements = this.features.largeElements;
+    overlay.beginRequest();
+  }
+
+  listDeps({ declared, readsOnly }: Access, meter: Meter): ExecutorDeps {
+    return {
+      table: this.engine.table,
+      overlay: this.overlay,
+      quota: this.quota,
+      indexesGroups: this.features.consumerIndexes,
+      declared,
+      scope: undefined,
+      isReadOnly: readsOnly,
+      refusesNewCommands: false,
+      published: undefined,
+      events: this.events,
+      onWrite: this.claim.onListedWrite,
+      meter,
+    };
+  }
+
+  /** @param flags The flags of the script's shebang or of the function. */
+  scriptDeps(
+    { scope, mayPublish }: Program,
+    flags: readonly string[] | undefined,
+    { declared, readsOnly }: Access,
+    meter: Meter,
+    published: PublishedMessage[],
+  ): ExecutorDeps {
+    return {
+      table: this.engine.table,
+      overlay: this.overlay,
+      quota: this.quota,
+      indexesGroups: this.features.consumerIndexes,
+      declared,
+      scope: scope && {
+        database: scope.database,
+        isCluster: scope.isCluster,
+        prefixes: scope.prefixes,
+        isHere: this.isHere,
+        lists: () => (this.lists ??= new KeyLists(scope, this.overlay)),
+      },
+      isReadOnly: readsOnly || flags?.includes('no-writes') === true,
+      refusesNewCommands: !this.features.valkey9Commands,
+      published: mayPublish === true ? published : undefined,
+      events: this.events,
+      onWrite: this.claim.forScript(flags),
+      meter,
+    };
+  }
+
+  /** @throws CommandError if a script within a command list has called KEYS. */
+  endListedScript(): void {
+    if (this.lists === undefined) return;
+    this.lists = undefined;
+    throw new CommandError('after WATCH a script cannot call KEYS');
+  }
+
+  /** Discards the result of a script that used key lists which were not available. */
+  unlessWanting(answer: ScriptAnswer): ScriptAnswer {
+    const encodedReply = this.lists?.encodedReply;
+    this.lists = undefined;
+    return encodedReply === undefined ? answer : { encodedReply, isStopped: true };
+  }
+
+  /** Completes the answer to the request. */
+  end(answer: ScriptAnswer): ScriptAnswer {
+    const { limit, isReached, largest } = this.quota;
+    // A delivery limit that cut nothing short cannot have helped, so the sender learns which one might.
+    const isLimitUnused = limit !== Infinity && !isReached;
+    const { encodedReply, isStopped } = this.unlessWanting(
+      isLimitUnused ? { encodedReply: encodeLimitUnused(largest), isStopped: true } : answer,
+    );
+    const { events } = this;
+    if (!this.claim.mayUseReserve || !this.features.deliveryLimits) return { encodedReply, isStopped, events };
+    return { encodedReply, isStopped, events, mayUseReserve: true };
+  }
+
+  /**
+   * Returns the answer for an error other than an exceeded limit.
+   * @throws KeyNeeded
+   */
+  failure(error: unknown): ScriptAnswer {
+    if (error instanceof KeyNeeded) throw error;
+    if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
+    if (error instanceof CommandError) return stopped(error.message);
+    if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');
+    // A defect does not end the process, because the same script would end the next node as well.
+    if (this.overlay.remote?.isGuessing() !== true) this.engine.log.error(errorFields(error), 'a script failed');
+    return stopped('the script hit an internal error of the server');
+  }
+}
+
+export function stopped(why: string): ScriptAnswer {
+  return { encodedReply: Buffer.from(errorText(`ERR ${why}; nothing was changed`), 'latin1'), isStopped: true };
+}
+
+/** Returns the name of a stored key as a script sees it. */
+export function keyText(key: Uint8Array): string {
+  return textOf(nameOf(key));
+}
+
+/** Completes KEYS with the declared keys that cannot be stored. */
+export function withUnstorable(names: string[], { scope }: Program): string[] {
+  for (const { place, name } of scope?.unstorable ?? []) names.splice(place, 0, textOf(name));
+  return names;
+}

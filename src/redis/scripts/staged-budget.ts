@@ -1,0 +1,109 @@
+/** Enforces the limits of one run of a staged program, and measures the work between its pauses. */
+import { LIMITS } from '../../base/limits.js';
+import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
+import type { Meter } from '../exec/executor.js';
+import { MemoryGuard, type MemoryProbe, PROCESS_MEMORY } from './memory-guard.js';
+import { stepsOfWork } from './redis-library.js';
+
+export interface StagedLimits {
+  /** Limits each of the reads, the writes and the reply. */
+  readonly maxBytes: number;
+  /** Limits the keys and, separately, the commands of a list. */
+  readonly maxItems: number;
+  readonly maxMs: number;
+  /** A monotonic clock. */
+  readonly nowMs: () => number;
+  readonly memory: MemoryProbe;
+}
+
+export const STAGED_LIMITS: StagedLimits = {
+  maxBytes: LIMITS.maxAtomicBytes,
+  maxItems: LIMITS.maxAtomicItems,
+  maxMs: LIMITS.maxScriptMs,
+  nowMs: () => performance.now(),
+  memory: PROCESS_MEMORY,
+};
+
+/** The work between two pauses in interpreter steps: a few milliseconds. */
+export const STEPS_PER_SLICE = 40_000;
+/** The cost of a request to the overlay. */
+const REQUEST_STEPS = 40;
+
+/** Stops a staged program without any effect. A script cannot catch this. */
+export class LimitExceeded extends Error {}
+
+/** Signals a limit that a consumer may meet by delivering less. */
+export class SizeExceeded extends LimitExceeded {}
+
+export class StagedBudget implements Meter {
+  readonly refusesLarge = false;
+  /** The work of commands since the last pause, in interpreter steps. */
+  steps = 0;
+  private readonly limits: StagedLimits;
+  private readonly overlay: TransactionOverlay;
+  private readonly deadlineMs: number;
+  private readonly memory: MemoryGuard;
+
+  constructor(limits: StagedLimits, overlay: TransactionOverlay) {
+    this.limits = limits;
+    this.overlay = overlay;
+    this.deadlineMs = limits.nowMs() + limits.maxMs;
+    this.memory = new MemoryGuard(limits.memory);
+  }
+
+  get isPauseDue(): boolean {
+    return this.steps >= STEPS_PER_SLICE;
+  }
+
+  onBytes(bytes: number, fields: number): void {
+    this.steps += REQUEST_STEPS + stepsOfWork(bytes, fields);
+    this.checkUsage();
+  }
+
+  onCommandEnd(): void {
+    this.onBytes(0, 0);
+  }
+
+  admitsWholeRead(bytes: number): boolean {
+    this.checkBytes('reads', bytes);
+    this.checkMemory(bytes);
+    return true;
+  }
+
+  onLargeElements(): void {
+    this.checkUsage();
+  }
+
+  /** Call this before each time slice. */
+  beginSlice(): void {
+    const { nowMs, maxMs } = this.limits;
+    this.steps = 0;
+    if (nowMs() > this.deadlineMs)
+      throw new LimitExceeded(`the request takes too much time and was stopped after ${maxMs} ms`);
+    this.checkMemory(0);
+  }
+
+  checkMemory(wantedBytes: number): void {
+    if (this.memory.isExhausted(wantedBytes))
+      throw new SizeExceeded('the request takes too much memory and was stopped');
+  }
+
+  checkBytes(verb: 'reads' | 'writes' | 'returns', bytes: number): void {
+    const { maxBytes } = this.limits;
+    if (bytes > maxBytes)
+      throw new SizeExceeded(`the request ${verb} more than ${maxBytes} bytes, the limit of an atomic unit`);
+  }
+
+  checkItems(noun: 'keys' | 'commands', count: number): void {
+    const { maxItems } = this.limits;
+    if (count > maxItems)
+      throw new SizeExceeded(`the request has more than ${maxItems} ${noun}, the limit of an atomic unit`);
+  }
+
+  private checkUsage(): void {
+    const { usage, keyCount } = this.overlay;
+    this.checkBytes('reads', usage.readBytes);
+    this.checkBytes('writes', usage.writtenBytes);
+    this.checkItems('keys', keyCount);
+  }
+}

@@ -1,0 +1,228 @@
+/**
+ * Runs a program of any size in time slices, on an overlay and a Lua state of its own
+ * (docs/internals/staged-batches.md). The caller locks the keys, and may run the program several times.
+ */
+import { MalformedBytes } from '../../base/byte-reader.js';
+import { LIMITS } from '../../base/limits.js';
+import { forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
+import { type Bounds, Stopped } from '../../lua/machine.js';
+import type { RemoteKeys } from '../../store/overlay/overlay-key.js';
+import { type ReadKey, TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
+import type { Script } from '../../store/requests.js';
+import type { BuiltKeys, ScriptAnswer, ScriptKind, StagedResult } from '../../store/scripts.js';
+import { isReservedForWaiters, isUnchanged } from '../exec/command-list.js';
+import { DeclaredKeys } from '../exec/declared-keys.js';
+import { DeliveryQuota } from '../exec/delivery-quota.js';
+import { StagedExecutor } from '../exec/staged-executor.js';
+import { PacedOutput } from '../resp/paced-output.js';
+import type { Reply } from '../resp/replies.js';
+import { checkSourceSize } from './compiled-scripts.js';
+import { errorText, LuaReplyEncoder } from './lua-replies.js';
+import { LuaRuntime } from './lua-runtime.js';
+import { textsOf } from './lua-values.js';
+import { type Access, type EngineDeps, keyText, ProgramRun, stopped, TOO_MUCH, withUnstorable } from './program-run.js';
+import {
+  decodeProgramPaced,
+  type EncodedList,
+  encodeReplies,
+  listedScriptIn,
+  type Program,
+  readCommand,
+  repliesHeader,
+  splitDeliveryLimit,
+  textOf,
+} from './program.js';
+import { type PublishedMessage, writeMessages } from './published.js';
+import type { ScriptHost } from './redis-library.js';
+import { LIBRARY_SHEBANG } from './shebang.js';
+import { LimitExceeded, SizeExceeded, StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';
+
+/** Limits what a script does where it cannot pause, as in a metamethod. It allows one copy of the longest string. */
+const SLICE_BOUNDS: Bounds = { steps: 3 * LIMITS.maxScriptSteps, bytes: LIMITS.maxAtomicBytes };
+
+const KILLED: ScriptAnswer = {
+  encodedReply: Buffer.from(errorText('ERR Script killed by user with SCRIPT KILL...')),
+  isStopped: true,
+};
+
+/** The state of one run. */
+interface Attempt {
+  readonly run: ProgramRun;
+  readonly budget: StagedBudget;
+  readonly remote: RemoteKeys;
+}
+
+export class StagedRunner {
+  private readonly engine: EngineDeps;
+  private readonly limits: StagedLimits;
+  private readonly script: Script;
+  private readonly declared: DeclaredKeys;
+  /** These are created by the first run that needs them. */
+  private decoded: Program | EncodedList | undefined;
+  private lua: LuaRuntime | undefined;
+  /** The kind of the script that ran last. It is undefined once a run has a result that may be committed as it is. */
+  private killable: ScriptKind | undefined;
+  private isKilled = false;
+
+  constructor(engine: EngineDeps, limits: StagedLimits, script: Script, keys: readonly Uint8Array[]) {
+    this.engine = engine;
+    this.limits = limits;
+    this.script = script;
+    this.declared = new DeclaredKeys(keys);
+  }
+
+  /** Stops this run at its next pause, and all later runs. Returns false unless a script of this kind is running. */
+  tryKill(kind: ScriptKind): boolean {
+    if (this.killable !== kind) return false;
+    return (this.isKilled = true);
+  }
+
+  /** See `StagedProgram`. */
+  *run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult> {
+    const overlay = new TransactionOverlay();
+    overlay.begin(read, nowMs, true, remote);
+    overlay.keepLittle();
+    const run = new ProgramRun(this.engine, overlay, isHere);
+    const budget = new StagedBudget(this.limits, overlay);
+    const slices = this.resultOf({ run, budget, remote });
+    try {
+      while (!this.isKilled) {
+        budget.beginSlice();
+        const { value: result } = slices.next();
+        if (result !== undefined) {
+          if (!remote.isGuessing()) this.killable = undefined;
+          return result;
+        }
+        yield;
+      }
+      return withoutEffects(KILLED);
+    } catch (error) {
+      return withoutEffects(stoppedBy(run, error));
+    }
+  }
+
+  private *resultOf(attempt: Attempt): Paced<StagedResult> {
+    const { run } = attempt;
+    const { program, limit } = splitDeliveryLimit(this.script.program);
+    const access: Access = { declared: this.declared, readsOnly: this.script.readsOnly };
+    run.quota = new DeliveryQuota(limit, true);
+    const decoded = (this.decoded ??= yield* decodeProgramPaced(program));
+    const encodedReply = yield* 'text' in decoded
+      ? this.runScript(attempt, decoded, access)
+      : this.runList(attempt, decoded, access);
+    const answer = run.end({ encodedReply, isStopped: false });
+    if (answer.isStopped) return withoutEffects(answer);
+    const { overlay } = run;
+    return { ...answer, writes: yield* overlay.changesPaced(), growth: { [Symbol.iterator]: () => overlay.growth() } };
+  }
+
+  private *runList(attempt: Attempt, list: EncodedList, access: Access): Paced<Uint8Array> {
+    const { run, budget } = attempt;
+    budget.checkItems('commands', list.count);
+    yield* access.declared.index();
+    const executor = new StagedExecutor(run.listDeps(access, budget));
+    if (yield* isOutdated(executor, list)) return encodeReplies('changed');
+    const output = outputFor(budget);
+    output.bytes(repliesHeader(list.count));
+    const reader = list.open();
+    for (let left = list.count; left > 0; left--) {
+      const words = yield* readCommand(reader);
+      const listed = listedScriptIn(words);
+      const reply = yield* listed === undefined
+        ? executor.executePaced(words)
+        : this.runListedScript(attempt, listed.script, listed.keys);
+      yield* output.lengthAndReply(reply, list.protocol);
+      if (budget.isPauseDue) yield;
+    }
+    return yield* output.join();
+  }
+
+  private *runListedScript(attempt: Attempt, script: Script, keys: readonly Uint8Array[]): Paced<Reply> {
+    const program = yield* decodeProgramPaced(script.program);
+    if (!('text' in program)) throw new MalformedBytes('a list of commands contains another');
+    const bytes = yield* this.runScript(attempt, program, {
+      declared: new DeclaredKeys(keys),
+      readsOnly: script.readsOnly,
+    });
+    attempt.run.endListedScript();
+    return { type: 'written', bytes };
+  }
+
+  private *runScript(attempt: Attempt, program: Program, access: Access): Paced<Uint8Array> {
+    const { run, budget, remote } = attempt;
+    const lua = (this.lua ??= new LuaRuntime());
+    const { machine } = lua.interpreter;
+    const source = textOf(program.text);
+    const published: PublishedMessage[] = [];
+    const output = outputFor(budget);
+    this.killable = source.startsWith(LIBRARY_SHEBANG) ? 'function' : 'script';
+    lua.seed(remote.random);
+    try {
+      checkSourceSize(source, LIMITS.maxScriptBytes);
+      const declared = new DeclaredKeys(access.declared.all.slice(0, program.scope?.declared));
+      const names = withUnstorable(yield* mapPaced(declared.all, keyText), program);
+      const entry = lua.enter(source, names, yield* textsOf(program.args), SLICE_BOUNDS);
+      const executor = new StagedExecutor(
+        run.scriptDeps(program, entry.flags, { ...access, declared }, budget, published),
+      );
+      const host = (lua.host = this.hostFor(executor, budget, lua));
+      const slices = lua.interpreter.runTimeSliced(entry.run, SLICE_BOUNDS, STEPS_PER_SLICE, entry.parameters);
+      let slice = slices.next();
+      for (; slice.done !== true; slice = slices.next()) yield;
+      budget.steps += entry.loadSteps;
+      yield* writeMessages(output, published);
+      const encoder = new LuaReplyEncoder(slice.value, program.protocol, host.protocol, Infinity);
+      while (!encoder.isDone) yield* output.longText(encoder.next());
+    } catch (error) {
+      const reply = lua.errorReply(error, source);
+      yield* writeMessages(output, published);
+      output.bytes(reply);
+    }
+    // A list may consist of many scripts that are too short to pause.
+    budget.steps += Math.max(0, SLICE_BOUNDS.steps - machine.stepsLeft);
+    budget.onBytes(source.length, program.args.length);
+    return yield* output.join();
+  }
+
+  private hostFor(executor: StagedExecutor, budget: StagedBudget, { interpreter }: LuaRuntime): ScriptHost {
+    return {
+      protocol: 2,
+      log: this.engine.log,
+      command(words) {
+        const before = budget.steps;
+        const reply = executor.execute(words);
+        interpreter.machine.step(budget.steps - before);
+        return reply;
+      },
+      *commandTimeSliced(words) {
+        const reply = yield* executor.executePaced(words);
+        if (budget.isPauseDue) yield;
+        return reply;
+      },
+    };
+  }
+}
+
+function outputFor(budget: StagedBudget): PacedOutput {
+  return new PacedOutput((bytes) => budget.checkBytes('returns', bytes));
+}
+
+function* isOutdated(executor: StagedExecutor, { watched, yields = [] }: EncodedList): Paced<boolean> {
+  yield* executor.prefetch([...(yield* mapPaced(watched, ({ key }) => key)), ...yields]);
+  let hasChanged = false;
+  // All keys are read, so that one run finds every miss.
+  yield* forEachPaced(watched, (seen) => (hasChanged = !isUnchanged(executor, seen) || hasChanged));
+  return hasChanged || isReservedForWaiters({ executor, watch: undefined }, yields);
+}
+
+function stoppedBy(run: ProgramRun, error: unknown): ScriptAnswer {
+  if (error instanceof SizeExceeded && run.quota.largest > 1) return run.end(TOO_MUCH);
+  if (error instanceof LimitExceeded) return stopped(error.message);
+  if (!(error instanceof Stopped)) return run.failure(error);
+  const where = error.why === 'time' ? ' in a metamethod or library call, where it cannot pause,' : '';
+  return stopped(`the script takes too much ${error.why}${where} and was stopped`);
+}
+
+function withoutEffects({ encodedReply }: ScriptAnswer): StagedResult {
+  return { encodedReply, isStopped: true, writes: [], growth: [] };
+}

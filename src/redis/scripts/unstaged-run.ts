@@ -1,0 +1,298 @@
+/**
+ * Runs programs in a cluster below version 10, which has no staged batches. A program that exceeds one step is refused,
+ * unless it traverses many items or meets a large value. Then it runs again as a long script: in time slices, with
+ * effects that must fit one log entry (docs/internals/replication.md, I27).
+ */
+import { EMPTY_BYTES } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { Stopped } from '../../lua/machine.js';
+import { answerOf, isOutdated, scriptReply, tooLarge } from '../exec/command-list.js';
+import { type Command, isTimeSliced, usesScatterGather } from '../exec/command.js';
+import { DeliveryTooLarge } from '../exec/delivery-quota.js';
+import type { Executor, Meter } from '../exec/executor.js';
+import { writtenInPieces } from '../resp/large-replies.js';
+import { isLarge, type Reply, replyBytes, writtenReply } from '../resp/replies.js';
+import { checkSourceSize } from './compiled-scripts.js';
+import { AnswerTooLong, luaReply } from './lua-replies.js';
+import { OneStepRun } from './one-step-run.js';
+import { stopped, TOO_MUCH } from './program-run.js';
+import {
+  type CommandList,
+  decodeProgram,
+  encodeReplies,
+  isCommandList,
+  NEEDS_SLICING,
+  type Program,
+  textOf,
+} from './program.js';
+import { type PublishedMessage, withMessages } from './published.js';
+import { type ScriptHost, stepsOfWork } from './redis-library.js';
+import { atomicLimitOf, writesLargeElements } from '../../store/atomic-limit.js';
+import { transactionRefusal, withoutLastDeletes } from '../../store/commands/transaction.js';
+import { requestBytes } from '../../store/request-sizes.js';
+import type { Script } from '../../store/requests.js';
+import type { LongScript, ScriptAnswer, ScriptedTransaction } from '../../store/scripts.js';
+import { ONE_PAGE_BYTES } from '../../types/counted-btree.js';
+
+/** The overhead charged for a field in a transaction, in addition to its bytes. */
+const FIELD_BYTES = 96;
+/** The factor by which a command list that has another way to run gives up sooner. */
+const EARLY = 6;
+/** The most bytes that one command of a script processes without time slicing: about 30,000 short elements. */
+const MAX_COMMAND_BYTES = 256 * 1024;
+/** A script that is stopped after touching this many keys or elements may be retried in time slices. */
+const MANY_ITEMS = 200;
+/** The budget per item of a long script: several times what BullMQ needs to remove a job. */
+const ITEM_STEPS = 5_000;
+const ITEM_BYTES = 2_048;
+/** How many times a script may copy what its consumer commands deliver, and the large strings that it reads. */
+const DELIVERY_COPIES = 4;
+/** The size of a time slice: a few milliseconds. */
+const STEPS_PER_SLICE = 100_000;
+const COMMANDS_PER_SLICE = 64;
+
+/** Signals that a program has met a large element. A script cannot catch this. */
+class NeedsSlicing extends Error {}
+
+type Effects = ReturnType<LongScript['effects']>;
+
+export class UnstagedRun extends OneStepRun {
+  protected override stepsLeft = this.bounds.steps;
+  private isLong = false;
+  private effects: Effects = { unchanged: [], requests: [] };
+  /** The largest number of items in a reply to a command of the running script. */
+  private longestReply = 0;
+  /** The total size of the large strings and elements that a long script has carried or read. */
+  private largeBytes = 0;
+  /** The name of the script's running command, and the bytes that it has processed. */
+  private commandName: Uint8Array = EMPTY_BYTES;
+  private commandBytes = 0;
+
+  /** The run must have its own overlay and Lua state. */
+  beginLong({ script, requests }: ScriptedTransaction): LongScript {
+    const { watch } = this.engine;
+    const { overlay } = this.run;
+    this.isLong = true;
+    overlay.keepLittle();
+    const slices = this.runLong(
+      script,
+      requests.map(({ key }) => key),
+    );
+    const long = {
+      isOvertaken: false,
+      hasSeen: (key: Uint8Array) => overlay.hasSeen(key),
+      effects: () => this.effects,
+      end: () => unwatch?.(),
+      step: () => (watch === undefined ? stopped('this node cannot run time-sliced scripts') : slices.next().value),
+    };
+    const onChanged = (key: Uint8Array | undefined): undefined =>
+      void (long.isOvertaken ||= key === undefined || overlay.hasSeen(key));
+    const unwatch = watch?.watchAll({ takers: 0, onChanged });
+    return long;
+  }
+
+  private *runLong(script: Script, keys: readonly Uint8Array[]): Paced<ScriptAnswer> {
+    const answer = this.run.end(yield* this.sliceProgram(script, keys));
+    if (answer.isStopped) return answer;
+    const { overlay, quota } = this.run;
+    const changes = yield* overlay.changesPaced();
+    this.effects = { requests: changes, unchanged: writesLargeElements(changes) ? overlay.seen : overlay.dependedOn };
+    const isPlainList = isCommandList(script.program.subarray(1)) && quota.largest === 0;
+    // The store would refuse the writes only after it has logged or planned them, which takes one long iteration.
+    // Only the store knows the cost of a patch.
+    const writes = isPlainList ? withoutLastDeletes(changes).filter(({ type }) => type !== 'overwrite') : [];
+    if (transactionRefusal(writes, () => undefined, this.engine.features.largeElements) !== undefined)
+      return tooLarge();
+    if (fitsAnEntry(this.effects)) return { ...answer, events: answer.events ?? [] };
+    return quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys or bytes');
+  }
+
+  private *sliceProgram({ program, readsOnly }: Script, keys: readonly Uint8Array[]): Paced<ScriptAnswer> {
+    if (program.length > LIMITS.maxTransactionBytes) this.largeBytes = program.length;
+    try {
+      const decoded = decodeProgram(this.takeDeliveryLimit(program.subarray(1)));
+      if ('commands' in decoded) return yield* this.sliceCommands(decoded, readsOnly, keys);
+      return { encodedReply: yield* this.sliceScript(decoded, readsOnly, keys), isStopped: false };
+    } catch (error) {
+      return error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE' ? tooLarge() : this.stoppedBy(error);
+    }
+  }
+
+  private *sliceCommands(
+    list: CommandList<Buffer>,
+    readsOnly: boolean,
+    keys: readonly Uint8Array[],
+  ): Paced<ScriptAnswer> {
+    this.bytesLeft = LIMITS.maxValueBytes + DELIVERY_COPIES * this.largeBytes;
+    const run = this.listRun(list, readsOnly, keys);
+    if (isOutdated(run, list)) return { encodedReply: encodeReplies('changed'), isStopped: false };
+    let [bytes, bytesAtPause] = [0, 0];
+    const replies: Uint8Array[] = [];
+    for (const words of list.commands) {
+      const reply = scriptReply(run, words) ?? (yield* run.executor.executePaced(words));
+      bytes += replyBytes(reply);
+      if (bytes > LIMITS.maxDeliveredBytes + run.executor.quota.bytes + this.largeBytes) return tooLarge();
+      replies.push(writtenReply(yield* writtenInPieces(reply, list.protocol), list.protocol));
+      if (replies.length % COMMANDS_PER_SLICE === 0 || bytes - bytesAtPause > LIMITS.maxTransactionBytes) {
+        bytesAtPause = bytes;
+        yield;
+      }
+    }
+    return answerOf(replies, LIMITS.maxValueBytes);
+  }
+
+  /** The budget grows with each item that the script traverses and each large string, so an endless loop is still stopped. */
+  private *sliceScript(program: Program, readsOnly: boolean, keys: readonly Uint8Array[]): Paced<Uint8Array> {
+    const { quota } = this.run;
+    const source = textOf(program.text);
+    const published: PublishedMessage[] = [];
+    let { steps, bytes } = this.bounds;
+    try {
+      const { entry, host } = this.prepare(program, source, readsOnly, keys, published);
+      const bounds = { steps, bytes: this.maxLuaBytes };
+      const slices = this.lua.interpreter.runTimeSliced(entry.run, bounds, STEPS_PER_SLICE, entry.parameters);
+      let slice = slices.next();
+      for (; slice.done !== true; slice = slices.next()) {
+        [steps, bytes] = [steps - slice.value.steps, bytes - slice.value.bytes];
+        const inputBytes = quota.bytes + this.largeBytes;
+        if (steps + this.items * ITEM_STEPS + inputBytes < 0) throw new Stopped('time');
+        if (bytes + this.items * ITEM_BYTES + DELIVERY_COPIES * inputBytes < 0) throw new Stopped('memory');
+        yield;
+      }
+      const maxBytes = this.maxReplyBytes + DELIVERY_COPIES * quota.bytes + quota.largest * FIELD_BYTES;
+      return withMessages(luaReply(slice.value, program.protocol, host.protocol, maxBytes), published);
+    } catch (error) {
+      return withMessages(this.lua.errorReply(error, source), published);
+    }
+  }
+
+  protected override stoppedBy(error: unknown): ScriptAnswer {
+    if (error instanceof NeedsSlicing) return { encodedReply: NEEDS_SLICING, isStopped: true };
+    const isOversized = error instanceof AnswerTooLong || error instanceof Stopped;
+    if (error instanceof DeliveryTooLarge || (isOversized && this.run.quota.largest > 0)) return TOO_MUCH;
+    if (error instanceof AnswerTooLong)
+      return stopped(`the reply of the script exceeds ${LIMITS.maxTransactionBytes} bytes`);
+    if (!(error instanceof Stopped)) return this.run.failure(error);
+    return this.items >= MANY_ITEMS ? TOO_MUCH : stopped(`the script takes too much ${error.why} and was stopped`);
+  }
+
+  /** The number of stored items that the script traverses, as far as known. */
+  private get items(): number {
+    const { overlay, quota } = this.run;
+    return Math.min(Math.max(overlay.foundKeys, this.longestReply, quota.largest), LIMITS.maxLongScriptKeys);
+  }
+
+  protected override get maxLuaBytes(): number {
+    return this.bounds.bytes + DELIVERY_COPIES * this.largeBytes;
+  }
+
+  protected override get maxReplyBytes(): number {
+    return LIMITS.maxTransactionBytes + this.largeBytes;
+  }
+
+  protected override onLongSource(source: string): void {
+    checkSourceSize(source, LIMITS.maxOneStepScriptBytes);
+  }
+
+  protected override hostFor(executor: Executor): ScriptHost {
+    const whole = (answer: Reply): Reply => {
+      const reply = isLarge(answer) ? answer.whole() : answer;
+      this.longestReply = Math.max(this.longestReply, lengthOf(reply));
+      return reply;
+    };
+    this.longestReply = 0;
+    return {
+      protocol: 2,
+      log: this.engine.log,
+      command: (words) => {
+        this.commandName = words[0] ?? EMPTY_BYTES;
+        this.commandBytes = 0;
+        return whole(executor.execute(words));
+      },
+      *commandTimeSliced(words) {
+        return whole(yield* executor.executePaced(words));
+      },
+    };
+  }
+
+  protected override listMeter({ commands, watched }: CommandList): Meter {
+    const only =
+      !this.isLong && commands.length === 1 && watched.length === 0 ? this.commandOf(commands[0]?.[0]) : undefined;
+    const weight = usesScatterGather(only) || isTimeSliced(only) ? EARLY : 1;
+    const onBytes = (bytes: number, fields: number): void => {
+      this.bytesLeft -= weight * (bytes + fields * FIELD_BYTES);
+      if (this.bytesLeft < 0) throw new DcacheError('VALUE_TOO_LARGE', 'the commands process too much data at a time');
+    };
+    return {
+      refusesLarge: true,
+      onBytes,
+      admitsWholeRead: () => false,
+      onLargeElements: this.onLargeElements,
+      onPause: weight > 1 ? (): void => onBytes(0, ITEMS_A_PIECE) : undefined,
+    };
+  }
+
+  protected override scriptMeter({ scope }: Program): Meter {
+    return {
+      refusesLarge: false,
+      onBytes: (bytes, fields) => {
+        this.lua.interpreter.machine.step(stepsOfWork(bytes, fields));
+        // One large element cannot be divided.
+        this.commandBytes += Math.min(bytes, fields * ONE_PAGE_BYTES);
+        if (this.commandBytes <= MAX_COMMAND_BYTES || scope === undefined || this.isLong) return;
+        if (isTimeSliced(this.commandOf(this.commandName))) this.restartTimeSliced();
+      },
+      admitsWholeRead: (bytes, isString) => isString && scope !== undefined && this.admitsLargeString(bytes),
+      onLargeElements: this.onLargeElements,
+    };
+  }
+
+  private commandOf(name = EMPTY_BYTES): Command | undefined {
+    return this.engine.table.get(textOf(name).toLowerCase());
+  }
+
+  /**
+   * Only a long script reads a large string: one runs at a time, and its reply may be large.
+   * @throws Stopped
+   */
+  private admitsLargeString(bytes: number): boolean {
+    if (this.largeBytes + bytes > LIMITS.maxScriptLargeStringBytes) return false;
+    if (!this.isLong) this.restartTimeSliced();
+    this.largeBytes += bytes;
+    this.lua.interpreter.machine.allow(DELIVERY_COPIES * bytes);
+    return true;
+  }
+
+  /** Works like `admitsLargeString`, for any program. One that reads too much is stopped without any effect. */
+  private readonly onLargeElements = (bytes: number): void => {
+    if (!this.isLong) throw new NeedsSlicing();
+    this.largeBytes += bytes;
+    if (this.largeBytes > LIMITS.maxProgramElementBytes) throw new DeliveryTooLarge();
+    this.bytesLeft += DELIVERY_COPIES * bytes;
+    this.lua.interpreter.machine.allow(DELIVERY_COPIES * bytes);
+  };
+
+  private restartTimeSliced(): never {
+    this.longestReply = Math.max(this.longestReply, MANY_ITEMS);
+    throw new Stopped('time');
+  }
+}
+
+function lengthOf(reply: Reply): number {
+  if (typeof reply !== 'object' || reply === null || reply instanceof Uint8Array) return 0;
+  if (!('type' in reply)) return reply.length;
+  return 'items' in reply ? reply.items.length : 'entries' in reply ? reply.entries.length : 0;
+}
+
+function fitsAnEntry({ unchanged, requests }: Effects): boolean {
+  const bytes = requests.reduce(
+    (sum, each) => sum + requestBytes(each),
+    unchanged.reduce((sum, { key }) => sum + key.length, 0),
+  );
+  return (
+    Math.max(unchanged.length, requests.length) <= LIMITS.maxLongScriptKeys &&
+    bytes <= Math.max(LIMITS.maxHashChangeBytes, atomicLimitOf(requests))
+  );
+}
