@@ -114,13 +114,13 @@ describe('a staged batch', () => {
   test('exceeds the size of a message in both directions, and lets large values pass while it runs', async () => {
     const request = staged(LIMITS.maxClientMessageBytes + 1);
     const others = mapAnswers();
-    node.answer = async (received) => {
-      if (!isScripted(received)) return others(received);
+    node.answer = async (received, forwarded) => {
+      if (!isScripted(received)) return others(received, forwarded);
       await client.execute(set('other', new Uint8Array(2 * MIB)), TIMEOUT_MS, true);
       return { type: 'transaction', replies: [], encodedReply: received.script.program };
     };
     const reply = await client.execute(request, LIMITS.stagedTimeoutMs, true);
-    expect(Buffer.compare(encodedReplyIn(reply), request.script.program)).toBe(0);
+    expect(reply.type === 'transaction' && Buffer.compare(encodedReplyIn(reply), request.script.program)).toBe(0);
   });
 
   test('is refused unless a node forwards it', async () => {

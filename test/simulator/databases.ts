@@ -5,7 +5,7 @@
  * The copy is written before the source is deleted, so the value always exists somewhere, whatever fails in between. A
  * flush deletes what was set before it, and nothing in other databases.
  */
-import { inSteps } from '../../src/redis/commands/rename-commands.js';
+import { transferInSteps } from '../../src/redis/fallback/index.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import type { Ask, KvAnswer } from '../../src/service/ask.js';
@@ -49,7 +49,7 @@ export class DatabaseWatch {
 
   private async move(from: Buffer, to: Buffer, replaces: boolean, ask: Ask): Promise<void> {
     try {
-      const outcome = await inSteps(ask, { from, to, moves: true, replaces });
+      const outcome = await transferInSteps(ask, { from, to, moves: true, replaces });
       if (outcome === 'done' && !from.equals(to)) this.reach.count('keys moved between databases');
     } catch (error) {
       if (!(error instanceof DcacheError)) throw error; // it may be half done, which is the point

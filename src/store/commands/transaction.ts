@@ -43,7 +43,7 @@ export const transaction = {
     for (const part of requests) keyCommandOf(part).check(part);
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
-    // The sender of a program has looked at its arguments (redis/exec/program-retries.ts).
+    // The sender of a program has looked at its arguments (redis/fallback/program-retries.ts).
     const most =
       isLongScript(request) || isMessage(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
     if (bytes <= most) return;
