@@ -1,4 +1,5 @@
 /** Reads the arguments of library functions, with Lua's error messages for invalid ones. */
+import { finished, type Paced } from '../base/paced.js';
 import type { Machine } from './machine.js';
 import { LuaTable, LuaError, toNumber, typeOf, type LuaFunction, type Value, type Values } from './values.js';
 
@@ -18,6 +19,11 @@ export class Arguments {
 
   get count(): number {
     return this.values.length;
+  }
+
+  /** Runs the body of a long function, whose pauses take effect if the caller can be suspended. */
+  paced(work: Paced<Values>): Values {
+    return this.mayPause ? this.machine.inPieces(work) : finished(work);
   }
 
   any(at: number): Value {
@@ -83,6 +89,10 @@ const CALL_STEPS = 5;
 
 export type Builtin = (args: Arguments) => Values;
 
+export function pausable(work: (args: Arguments) => Paced<Values>): Builtin {
+  return (args) => args.paced(work(args));
+}
+
 /** Builds a read-only table of named functions. */
 export function library(
   machine: Machine,
@@ -102,7 +112,9 @@ export function functionsOf(
     const run = (values: Values): Values => {
       machine.step(CALL_STEPS);
       machine.pass(values.length);
-      return work(new Arguments(machine, name, values, machine.pausable === run));
+      const mayPause = machine.pausable === run;
+      machine.pausable = undefined;
+      return work(new Arguments(machine, name, values, mayPause));
     };
     return [name, run];
   });

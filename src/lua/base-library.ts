@@ -1,4 +1,5 @@
 /** Implements Lua's global functions, except those for files, output and coroutines. */
+import { finished, type Paced } from '../base/paced.js';
 import type { Arguments, Builtin } from './arguments.js';
 import { compile } from './compile.js';
 import type { Machine } from './machine.js';
@@ -23,14 +24,14 @@ function following(machine: Machine, table: LuaTable, key: Value): Values {
 }
 
 /** @param onError Transforms the error value. */
-function protect(args: Arguments, work: () => Values, onError: (value: Value) => Value): Values {
+function* protect(args: Arguments, callee: Value, values: Values, onError: (value: Value) => Value): Paced<Values> {
   const { machine } = args;
   const { depth, line } = machine;
   machine.step(PROTECT_STEPS);
   // What is called from here is called from no line of the script.
   machine.line = 0;
   try {
-    return [true, ...work()];
+    return [true, ...(args.mayPause ? yield* machine.callPaced(callee, values) : machine.call(callee, values))];
   } catch (error) {
     if (!(error instanceof LuaError)) throw error;
     machine.returnTo(depth);
@@ -52,7 +53,7 @@ function load(args: Arguments, text: string): Values {
     if (text.startsWith('\x1b')) throw new CompileError(1, 'attempt to load a compiled chunk');
     args.machine.step(COMPILE_STEPS + text.length * COMPILE_STEPS_A_BYTE);
     args.machine.make(text.length * COMPILED_BYTES);
-    return [compile(args.machine, text)];
+    return [finished(compile(args.machine, text))];
   } catch (error) {
     if (!(error instanceof CompileError)) throw error;
     return [undefined, error.message];
@@ -120,7 +121,7 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
   },
   pcall(args) {
     const callee = args.any(0);
-    return protect(args, () => args.machine.call(callee, args.values.slice(1)), messageIn);
+    return args.paced(protect(args, callee, args.values.slice(1), messageIn));
   },
   rawequal: (args) => [args.any(0) === args.any(1)],
   rawget: (args) => [args.table(0).get(args.any(1))],
@@ -171,10 +172,6 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
   },
   xpcall(args) {
     const [callee, handler] = [args.any(0), args.any(1)];
-    return protect(
-      args,
-      () => args.machine.call(callee, NOTHING),
-      (value) => args.machine.call(handler, [value])[0],
-    );
+    return args.paced(protect(args, callee, NOTHING, (value) => args.machine.call(handler, [value])[0]));
   },
 };

@@ -1,9 +1,11 @@
 /** Compiles a script's source into a function. This module handles its statements and the functions that it defines. */
 import { assertNever } from '../base/assert.js';
-import { Expressions, type Evaluate } from './expressions.js';
+import type { Paced } from '../base/paced.js';
+import { type Evaluate, type EvaluateAll, Expressions } from './expressions.js';
 import type { Machine } from './machine.js';
 import { parse } from './parser.js';
-import { BREAK, type Ended, leaveLoop, type Outcome, Paused } from './pause.js';
+import { BREAK, type Ended, leaveLoop, type Outcome, Paused, valuesOf } from './pause.js';
+import { Replay } from './replay.js';
 import { type Cell, Frame, Keeping, type VariableLocation, Scope } from './scope.js';
 import { CompileError, type Block, type Expression, type FunctionBody, type Statement } from './syntax.js';
 import { isTruthy, NOTHING, toNumber, type LuaFunction, type Value, type Values } from './values.js';
@@ -15,21 +17,26 @@ interface Weighed {
   readonly steps: number;
 }
 type Assign = (frame: Frame, value: Value) => void;
+type Target = (frame: Frame) => (value: Value) => void;
 type StatementOf<Type extends Statement['type']> = Extract<Statement, { readonly type: Type }>;
-
-const valuesOf = (ended: Ended): Values => (ended === undefined || ended === BREAK ? NOTHING : ended);
 
 /**
  * @param text The source, in Latin-1.
  * @throws CompileError if the source is invalid.
  */
-export function compile(machine: Machine, text: string): LuaFunction {
-  const chunk: FunctionBody = { parameters: [], hasRest: true, body: parse(text), line: 0 };
+export function* compile(machine: Machine, text: string): Paced<LuaFunction> {
+  const chunk: FunctionBody = { parameters: [], hasRest: true, body: yield* parse(text), line: 0 };
   const keeping = new Keeping();
-  // Once to see which locals functions keep, and once more with that.
-  new Compiler(machine, keeping).functionOf(chunk);
-  keeping.declared = 0;
-  return new Compiler(machine, keeping).functionOf(chunk)(new Frame([], NOTHING));
+  try {
+    let make = yield* new Compiler(machine, keeping).functionOf(chunk);
+    keeping.declared = 0;
+    // The first pass has found out which locals are captured.
+    if (keeping.kept.size > 0) make = yield* new Compiler(machine, keeping).functionOf(chunk);
+    return make(new Frame([], NOTHING));
+  } catch (error) {
+    // The parser does not limit chains such as `1 + 1 + ...`, which may overflow the stack here.
+    throw error instanceof RangeError ? new CompileError(1, 'chunk has too many syntax levels') : error;
+  }
 }
 
 class Compiler {
@@ -44,13 +51,10 @@ class Compiler {
     this.expressions = new Expressions(machine, scope, (made) => this.functionOf(made));
   }
 
-  functionOf({ parameters, hasRest, body, line }: FunctionBody): (frame: Frame) => LuaFunction {
+  *functionOf({ parameters, hasRest, body, line }: FunctionBody): Paced<(frame: Frame) => LuaFunction> {
     const { machine } = this;
     const scope = new Scope(this.keeping, this.expressions.scope);
-    const { assigns, run, steps } = this.expressions.within(scope, () => {
-      const declared = parameters.map((name) => this.declare(name, line));
-      return { assigns: declared, ...this.block(body) };
-    });
+    const { assigns, run, steps } = yield* this.expressions.within(scope, this.functionBody(parameters, body, line));
     const { sources, levels } = scope;
     const { length } = assigns;
     const leave = (ended: Ended): Values => {
@@ -74,6 +78,15 @@ class Compiler {
     };
   }
 
+  private *functionBody(
+    names: readonly string[],
+    body: Block,
+    line: number,
+  ): Paced<Weighed & { readonly assigns: Assign[] }> {
+    const assigns = names.map((name) => this.declare(name, line));
+    return { assigns, ...(yield* this.block(body)) };
+  }
+
   /** Declares a local and returns the function that initializes it. */
   private declare(name: string, line: number): Assign {
     const { scope } = this.expressions;
@@ -83,29 +96,27 @@ class Compiler {
     return (frame, value) => void (frame.cells[at] = { value });
   }
 
-  private block(body: Block): Weighed {
+  private *block(body: Block): Paced<Weighed> {
     const { scope } = this.expressions;
     scope.open();
-    const weighed = this.sequence(body);
+    const weighed = yield* this.sequence(body);
     scope.close();
     return weighed;
   }
 
   /** Compiles a block that counts its own steps. */
-  private countedBlock(body: Block): Execute {
+  private *countedBlock(body: Block): Paced<Execute> {
     const { machine } = this;
-    const { run, steps } = this.block(body);
+    const { run, steps } = yield* this.block(body);
     return (frame) => {
       machine.step(steps);
       return run(frame);
     };
   }
 
-  private sequence(body: Block): Weighed {
+  private *sequence(body: Block): Paced<Weighed> {
     const { expressions } = this;
-    const { made: each, steps } = expressions.weighed(() => {
-      return body.map((statement) => expressions.nested(() => this.statement(statement)));
-    });
+    const { made: each, steps } = yield* expressions.weighed(this.statements(body));
     const [only] = each;
     if (only !== undefined && each.length === 1) return { run: only, steps };
     const later = (paused: Paused, frame: Frame, from: number): Paused =>
@@ -120,19 +131,34 @@ class Compiler {
     return { run, steps };
   }
 
-  private statement(node: Statement): Execute {
+  private *statements(body: Block): Paced<readonly Execute[]> {
+    const { expressions } = this;
+    const around = expressions.replay;
+    const each: Execute[] = [];
+    for (const node of body) {
+      const mayPause = this.machine.isPausable && node.hasCalls === true;
+      const isLoop = mayPause && (node.type === 'while' || node.type === 'repeat');
+      const replay = (expressions.replay = mayPause && !isLoop ? new Replay() : undefined);
+      const execute = yield* expressions.nested(this.statement(isLoop ? withInnerCondition(node) : node));
+      each.push(replay?.statement(execute) ?? execute);
+    }
+    expressions.replay = around;
+    return each;
+  }
+
+  private *statement(node: Statement): Paced<Execute> {
     const { expressions } = this;
     switch (node.type) {
       case 'local':
-        return this.local(node);
+        return yield* this.local(node);
       case 'assign':
-        return this.assignment(node);
+        return yield* this.assignment(node);
       case 'call':
-        return using(expressions.pausing([node.call]) ?? expressions.all([node.call]), []);
+        return using(yield* expressions.all([node.call]), []);
       case 'local-function': {
         const assign = this.declare(node.name, node.line);
         const place = expressions.scope.find(node.name);
-        const make = this.functionOf(node.made);
+        const make = yield* this.functionOf(node.made);
         if (place?.in === 'cells') {
           const { at } = place;
           // Scripts of queues begin with dozens of these.
@@ -151,72 +177,60 @@ class Compiler {
         };
       }
       case 'return':
-        return expressions.pausing(node.values) ?? expressions.all(node.values);
+        return yield* expressions.all(node.values);
       case 'do':
-        return this.countedBlock(node.body);
+        return yield* this.countedBlock(node.body);
       case 'break':
         return () => BREAK;
       case 'if':
-        return this.choice(node);
+        return yield* this.choice(node);
       case 'while': {
-        const condition = expressions.weighed(() => expressions.one(node.condition));
-        const { run, steps } = this.block(node.body);
+        const condition = yield* expressions.weighed(expressions.one(node.condition));
+        const { run, steps } = yield* this.block(node.body);
         return this.repeated(condition.made, run, () => false, condition.steps + steps);
       }
       case 'repeat': {
         // The condition sees the locals of the body.
         expressions.scope.open();
-        const { run, steps } = this.sequence(node.body);
-        const until = expressions.weighed(() => expressions.one(node.until));
+        const { run, steps } = yield* this.sequence(node.body);
+        const until = yield* expressions.weighed(expressions.one(node.until));
         expressions.scope.close();
         return this.repeated(() => true, run, until.made, until.steps + steps);
       }
       case 'count':
-        return this.count(node);
+        return yield* this.count(node);
       case 'iterate':
-        return this.iterate(node);
+        return yield* this.iterate(node);
       default:
         return assertNever(node, 'statement');
     }
   }
 
-  private local({ names, values, line }: StatementOf<'local'>): Execute {
+  private *local({ names, values, line }: StatementOf<'local'>): Paced<Execute> {
     const [name] = names;
     const [value] = values;
-    if (
-      name !== undefined &&
-      value !== undefined &&
-      value.type !== 'call' &&
-      names.length === 1 &&
-      values.length === 1
-    ) {
-      const one = this.expressions.one(value);
+    if (name !== undefined && value !== undefined && names.length === 1 && values.length === 1) {
+      const one = yield* this.expressions.one(value);
       const assign = this.declare(name, line);
       return (frame) => void assign(frame, one(frame));
     }
-    const all = this.expressions.pausing(values) ?? this.expressions.all(values);
+    const all = yield* this.expressions.all(values);
     return using(
       all,
       names.map((each) => this.declare(each, line)),
     );
   }
 
-  private assignment({ targets, values }: StatementOf<'assign'>): Execute {
-    const places = targets.map((target) => this.target(target));
-    // Which variables are meant does not depend on when they are looked up.
-    const call = places.length === 1 && targets[0]?.type === 'name' ? this.expressions.pausing(values) : undefined;
-    if (call !== undefined)
-      return using(
-        call,
-        places.map((place) => (frame, value) => place(frame)(value)),
-      );
+  private *assignment({ targets, values }: StatementOf<'assign'>): Paced<Execute> {
+    const places: Target[] = [];
+    for (const target of targets) places.push(yield* this.target(target));
     const [first] = places;
     const [value] = values;
     if (first !== undefined && value !== undefined && places.length === 1 && values.length === 1) {
-      const one = this.expressions.one(value);
+      const one = yield* this.expressions.one(value);
       return (frame) => void first(frame)(one(frame));
     }
-    const all = this.expressions.all(values);
+    const all = yield* this.expressions.all(values);
     return (frame) => {
       const sets = places.map((place) => place(frame));
       const given = all(frame);
@@ -226,7 +240,7 @@ class Compiler {
   }
 
   /** Compiles an assignment target. It is resolved first, and assigned once the values have been evaluated. */
-  private target(node: Expression): (frame: Frame) => (value: Value) => void {
+  private *target(node: Expression): Paced<Target> {
     const { machine, expressions } = this;
     const { line } = node;
     if (node.type === 'name') {
@@ -242,7 +256,7 @@ class Compiler {
       };
     }
     if (node.type !== 'index') throw new CompileError(line, "syntax error near '='");
-    const [of, at] = [expressions.one(node.base), expressions.one(node.key)];
+    const [of, at] = [yield* expressions.one(node.base), yield* expressions.one(node.key)];
     const name = expressions.nameOf(node.base);
     return (frame) => {
       const table = of(frame);
@@ -254,12 +268,11 @@ class Compiler {
     };
   }
 
-  private choice({ clauses, otherwise }: StatementOf<'if'>): Execute {
-    const each = clauses.map(({ condition, body }) => ({
-      holds: this.expressions.one(condition),
-      run: this.countedBlock(body),
-    }));
-    const last = otherwise && this.countedBlock(otherwise);
+  private *choice({ clauses, otherwise }: StatementOf<'if'>): Paced<Execute> {
+    const each: { readonly holds: Evaluate; readonly run: Execute }[] = [];
+    for (const { condition, body } of clauses)
+      each.push({ holds: yield* this.expressions.one(condition), run: yield* this.countedBlock(body) });
+    const last = otherwise && (yield* this.countedBlock(otherwise));
     return (frame) => {
       for (const { holds, run } of each) if (isTruthy(holds(frame))) return run(frame);
       return last?.(frame);
@@ -282,11 +295,11 @@ class Compiler {
     return loop;
   }
 
-  private count({ name, from, to, step, body, line }: StatementOf<'count'>): Execute {
+  private *count({ name, from, to, step, body, line }: StatementOf<'count'>): Paced<Execute> {
     const { machine, expressions } = this;
-    const [first, last] = [expressions.one(from), expressions.one(to)];
-    const by: Evaluate = step === undefined ? () => 1 : expressions.one(step);
-    const { assigns, run, steps } = this.loopBody([name], body, line);
+    const [first, last] = [yield* expressions.one(from), yield* expressions.one(to)];
+    const by: Evaluate = step === undefined ? () => 1 : yield* expressions.one(step);
+    const { assigns, run, steps } = yield* this.loopBody([name], body, line);
     const numberOf = (value: Value, what: string): number => {
       const number = toNumber(value);
       machine.line = line;
@@ -307,10 +320,10 @@ class Compiler {
       loop(frame, numberOf(first(frame), 'initial value'), numberOf(last(frame), 'limit'), numberOf(by(frame), 'step'));
   }
 
-  private iterate({ names, values, body, line }: StatementOf<'iterate'>): Execute {
+  private *iterate({ names, values, body, line }: StatementOf<'iterate'>): Paced<Execute> {
     const { machine } = this;
-    const all = this.expressions.all(values);
-    const { assigns, run, steps } = this.loopBody(names, body, line);
+    const all = yield* this.expressions.all(values);
+    const { assigns, run, steps } = yield* this.loopBody(names, body, line);
     const loop = (frame: Frame, [next, state, first]: Values): Outcome => {
       let control = first;
       for (;;) {
@@ -328,13 +341,16 @@ class Compiler {
     return (frame) => loop(frame, all(frame));
   }
 
-  private loopBody(names: readonly string[], body: Block, line: number): Weighed & { readonly assigns: Assign[] } {
+  private *loopBody(
+    names: readonly string[],
+    body: Block,
+    line: number,
+  ): Paced<Weighed & { readonly assigns: Assign[] }> {
     const { scope } = this.expressions;
     scope.open();
-    const assigns = names.map((name) => this.declare(name, line));
-    const weighed = this.block(body);
+    const made = yield* this.functionBody(names, body, line);
     scope.close();
-    return { assigns, ...weighed };
+    return made;
   }
 }
 
@@ -343,12 +359,29 @@ function cellAt(frame: Frame, place: VariableLocation | undefined): Cell {
 }
 
 /** Builds a statement that assigns the results of `values`. */
-function using(values: Execute, assigns: readonly Assign[]): Execute {
-  const use = (frame: Frame, ended: Ended): undefined => {
-    for (let i = 0; i < assigns.length; i++) assigns[i]?.(frame, valuesOf(ended)[i]);
-  };
+function using(values: EvaluateAll, assigns: readonly Assign[]): Execute {
   return (frame) => {
-    const outcome = values(frame);
-    return outcome instanceof Paused ? outcome.followedBy(use.bind(undefined, frame)) : use(frame, outcome);
+    const given = values(frame);
+    for (let i = 0; i < assigns.length; i++) assigns[i]?.(frame, given[i]);
+    return undefined;
+  };
+}
+
+/** Moves the condition of a loop into a statement of its body, where it can be replayed. */
+function withInnerCondition(node: StatementOf<'while' | 'repeat'>): Statement {
+  const { body, line } = node;
+  const exit: Block = [{ type: 'break', line }];
+  const choice = (condition: Expression, chosen: Block, otherwise?: Block): Statement => ({
+    type: 'if',
+    clauses: [{ condition, body: chosen }],
+    otherwise,
+    line,
+    hasCalls: true,
+  });
+  return {
+    type: 'while',
+    condition: { type: 'constant', value: true, line },
+    body: node.type === 'while' ? [choice(node.condition, body, exit)] : [...body, choice(node.until, exit)],
+    line,
   };
 }

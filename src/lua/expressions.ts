@@ -3,8 +3,9 @@
  * as code.
  */
 import { assertNever } from '../base/assert.js';
+import { ITEMS_A_PIECE, type Paced } from '../base/paced.js';
 import { calculate, remainder, type Machine } from './machine.js';
-import type { Outcome } from './pause.js';
+import type { Invoke, Replay } from './replay.js';
 import type { Frame, VariableLocation, Scope } from './scope.js';
 import type { Expression, FunctionBody, Operator } from './syntax.js';
 import { LuaTable, isTruthy, NOTHING, type LuaFunction, type Value, type Values } from './values.js';
@@ -26,7 +27,10 @@ export class Expressions {
   /** The scope of the function being compiled. */
   scope: Scope;
   /** Compiles a function body into code that creates the closure at run time. */
-  private readonly functionOf: (made: FunctionBody) => (frame: Frame) => LuaFunction;
+  private readonly functionOf: (made: FunctionBody) => Paced<(frame: Frame) => LuaFunction>;
+  /** Set while a statement whose calls may pause is compiled. */
+  replay: Replay | undefined;
+  private nodes = 0;
   private level = 0;
   /** The cost in steps of running the code being compiled once. */
   private steps = 0;
@@ -38,69 +42,61 @@ export class Expressions {
   }
 
   /** Runs `work` in the scope of a nested function. */
-  within<Result>(scope: Scope, work: () => Result): Result {
+  *within<Result>(scope: Scope, work: Paced<Result>): Paced<Result> {
     const around = { scope: this.scope, level: this.level };
     [this.scope, this.level] = [scope, 0];
-    const result = work();
+    const result = yield* work;
     [this.scope, this.level] = [around.scope, around.level];
     return result;
   }
 
   /** Compiles code that runs more or less often than the surrounding code, and returns its cost per run. */
-  weighed<Result>(work: () => Result): { readonly made: Result; readonly steps: number } {
+  *weighed<Result>(work: Paced<Result>): Paced<{ readonly made: Result; readonly steps: number }> {
     const around = this.steps;
     this.steps = 0;
-    const made = work();
+    const made = yield* work;
     const { steps } = this;
     this.steps = around;
     return { made, steps };
   }
 
   /** Runs `work` one nesting level deeper. */
-  nested<Result>(work: () => Result): Result {
+  *nested<Result>(work: Paced<Result>): Paced<Result> {
+    if (++this.nodes % ITEMS_A_PIECE === 0) yield;
     this.steps += PART_STEPS;
     this.level++;
     this.scope.levels = Math.max(this.scope.levels, this.level);
-    const result = work();
+    const result = yield* work;
     this.level--;
     return result;
   }
 
   /** Compiles an expression that yields one value. */
-  one(node: Expression): Evaluate {
-    return this.nested(() => this.oneOf(node));
+  *one(node: Expression): Paced<Evaluate> {
+    const evaluate = yield* this.nested(this.oneOf(node));
+    return this.replay === undefined || node.type === 'constant' || node.type === 'call'
+      ? evaluate
+      : this.replay.recorded(evaluate);
+  }
+
+  private *several(nodes: readonly Expression[]): Paced<readonly Evaluate[]> {
+    const all: Evaluate[] = [];
+    for (const node of nodes) all.push(yield* this.one(node));
+    return all;
   }
 
   /** Compiles an expression list, in which the last expression yields all its values. */
-  all(nodes: readonly Expression[]): EvaluateAll {
+  *all(nodes: readonly Expression[]): Paced<EvaluateAll> {
     const last = nodes.at(-1);
     if (last === undefined) return () => NOTHING;
-    if (last.type !== 'call' && last.type !== 'rest') return each(nodes.map((node) => this.one(node)));
-    const first = nodes.slice(0, -1).map((node) => this.one(node));
-    const rest = this.nested(() => (last.type === 'call' ? this.call(last) : (frame: Frame): Values => frame.rest));
+    if (last.type !== 'call' && last.type !== 'rest') return each(yield* this.several(nodes));
+    const first = yield* this.several(nodes.slice(0, -1));
+    const rest = last.type === 'call' ? yield* this.nested(this.call(last)) : (frame: Frame): Values => frame.rest;
     if (first.length === 0) return rest;
     return (frame) => {
       const values = valuesOfEach(first, frame);
       for (const value of rest(frame)) values.push(value);
       return values;
-    };
-  }
-
-  /**
-   * Works like `all` for a list that is a single call, which may pause if the enclosing function may (pause.ts).
-   * Returns undefined for any other list.
-   */
-  pausing(nodes: readonly Expression[]): ((frame: Frame) => Outcome) | undefined {
-    const [node] = nodes;
-    if (nodes.length !== 1 || node?.type !== 'call' || node.method !== undefined) return undefined;
-    const { machine } = this;
-    const [of, args] = this.nested(() => [this.one(node.base), this.all(node.args)] as const);
-    const [name, line] = [this.nameOf(node.base), node.line];
-    return (frame) => {
-      const callee = of(frame);
-      const values = args(frame);
-      machine.line = line;
-      return frame.mayPause ? machine.callPausing(callee, values, name) : machine.call(callee, values, name);
     };
   }
 
@@ -128,7 +124,7 @@ export class Expressions {
     }
   }
 
-  private oneOf(node: Expression): Evaluate {
+  private *oneOf(node: Expression): Paced<Evaluate> {
     switch (node.type) {
       case 'constant': {
         const { value } = node;
@@ -137,65 +133,83 @@ export class Expressions {
       case 'rest':
         return (frame) => frame.rest[0];
       case 'single':
-        return this.one(node.of);
+        return yield* this.one(node.of);
       case 'call': {
-        const call = this.call(node);
+        const call = yield* this.call(node);
         return (frame) => call(frame)[0];
       }
       case 'name':
         return this.variable(node);
       case 'function':
         this.steps += FUNCTION_STEPS;
-        return this.functionOf(node);
+        return yield* this.functionOf(node);
       case 'table':
-        return this.table(node);
+        return yield* this.table(node);
       case 'and': {
-        const [left, right] = [this.one(node.left), this.one(node.right)];
+        const [left, right] = [yield* this.one(node.left), yield* this.one(node.right)];
         return (frame) => {
           const value = left(frame);
           return isTruthy(value) ? right(frame) : value;
         };
       }
       case 'or': {
-        const [left, right] = [this.one(node.left), this.one(node.right)];
+        const [left, right] = [yield* this.one(node.left), yield* this.one(node.right)];
         return (frame) => {
           const value = left(frame);
           return isTruthy(value) ? value : right(frame);
         };
       }
       case 'unary':
-        return this.unary(node);
+        return yield* this.unary(node);
       case 'binary':
-        return this.binary(node);
+        return yield* this.binary(node);
       case 'index':
-        return this.index(node);
+        return yield* this.index(node);
       default:
         return assertNever(node, 'expression');
     }
   }
 
-  private call({ base, method, args: given, line }: ExpressionOf<'call'>): EvaluateAll {
+  private *call({ base, method, args: given, line }: ExpressionOf<'call'>): Paced<EvaluateAll> {
     const { machine } = this;
-    const of = this.one(base);
-    const args = this.all(given);
-    if (method === undefined) {
-      const name = this.nameOf(base);
-      return (frame) => {
+    const of = yield* this.one(base);
+    const args = yield* this.all(given);
+    const name = this.nameOf(base);
+    if (method !== undefined) return this.methodCall(of, name, method, args, line);
+    if (this.replay !== undefined) {
+      return this.replay.call(machine, name, (invoke) => (frame) => {
         const callee = of(frame);
         const values = args(frame);
         machine.line = line;
-        return typeof callee === 'function' ? callee(values) : machine.call(callee, values, name);
-      };
+        return invoke(frame, callee, values);
+      });
     }
-    const ofName = this.nameOf(base);
     return (frame) => {
+      const callee = of(frame);
+      const values = args(frame);
+      machine.line = line;
+      return typeof callee === 'function' ? callee(values) : machine.call(callee, values, name);
+    };
+  }
+
+  private methodCall(of: Evaluate, ofName: string, method: string, args: EvaluateAll, line: number): EvaluateAll {
+    const { machine, replay } = this;
+    const name = `method '${method}'`;
+    const lookUp = (frame: Frame): Values => {
       const self = of(frame);
       machine.line = line;
-      const callee = machine.index(self, method, ofName);
-      const values = [self, ...args(frame)];
-      machine.line = line;
-      return machine.call(callee, values, `method '${method}'`);
+      return [self, machine.index(self, method, ofName)];
     };
+    const target = replay?.recorded(lookUp) ?? lookUp;
+    const build =
+      (invoke: Invoke): EvaluateAll =>
+      (frame) => {
+        const found = target(frame);
+        const values = [found[0], ...args(frame)];
+        machine.line = line;
+        return invoke(frame, found[1], values);
+      };
+    return replay?.call(machine, name, build) ?? build((_frame, callee, values) => machine.call(callee, values, name));
   }
 
   private variable({ name, line }: ExpressionOf<'name'>): Evaluate {
@@ -215,9 +229,9 @@ export class Expressions {
     return place.in === 'cells' ? (frame) => frame.cells[at]?.value : (frame) => frame.kept[at]?.value;
   }
 
-  private index({ base, key, line }: ExpressionOf<'index'>): Evaluate {
+  private *index({ base, key, line }: ExpressionOf<'index'>): Paced<Evaluate> {
     const { machine } = this;
-    const [of, at] = [this.one(base), this.one(key)];
+    const [of, at] = [yield* this.one(base), yield* this.one(key)];
     const name = this.nameOf(base);
     return (frame) => {
       const target = of(frame);
@@ -229,10 +243,11 @@ export class Expressions {
     };
   }
 
-  private table({ items, fields }: ExpressionOf<'table'>): Evaluate {
+  private *table({ items, fields }: ExpressionOf<'table'>): Paced<Evaluate> {
     const { machine } = this;
-    const listed = this.all(items);
-    const named = fields.map(({ key, value }) => [this.one(key), this.one(value)] as const);
+    const listed = yield* this.all(items);
+    const named: (readonly [Evaluate, Evaluate])[] = [];
+    for (const { key, value } of fields) named.push([yield* this.one(key), yield* this.one(value)]);
     return (frame) => {
       const values = listed(frame);
       machine.make(64 + 8 * values.length);
@@ -246,9 +261,9 @@ export class Expressions {
     };
   }
 
-  private unary({ operator, argument, line }: ExpressionOf<'unary'>): Evaluate {
+  private *unary({ operator, argument, line }: ExpressionOf<'unary'>): Paced<Evaluate> {
     const { machine } = this;
-    const of = this.one(argument);
+    const of = yield* this.one(argument);
     const name = this.nameOf(argument);
     switch (operator) {
       case 'not':
@@ -271,9 +286,9 @@ export class Expressions {
     }
   }
 
-  private binary({ operator, left, right, line }: ExpressionOf<'binary'>): Evaluate {
+  private *binary({ operator, left, right, line }: ExpressionOf<'binary'>): Paced<Evaluate> {
     const { machine } = this;
-    const [a, b] = [this.one(left), this.one(right)];
+    const [a, b] = [yield* this.one(left), yield* this.one(right)];
     if (operator === '^') this.steps += POWER_STEPS;
     const names = [this.nameOf(left), this.nameOf(right)] as const;
     const work = workOf(machine, operator, names);

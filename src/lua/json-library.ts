@@ -1,8 +1,10 @@
 /** Implements `cjson`, which converts tables to and from JSON, with the rules and settings that it has in Redis. */
-import { library, type Arguments, type Builtin } from './arguments.js';
+import { finished, type Paced } from '../base/paced.js';
+import { type Arguments, type Builtin, library, pausable } from './arguments.js';
 import { jsonSettingFunctions, usualSettings, type JsonSettings } from './json-settings.js';
 import type { Machine } from './machine.js';
 import { general, numberToText, stepsToWrite } from './number-text.js';
+import { PIECE_LENGTH, TextBuilder } from './text-builder.js';
 import { LuaTable, NULL, typeOf, type Value } from './values.js';
 
 const VALUE_STEPS = 12;
@@ -21,29 +23,51 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 // ------------------------------------------------------------------ writing
 
-function encode(machine: Machine, settings: JsonSettings, value: Value, level = 1): string {
+/** Encodes a value that needs no pause. Returns undefined for a table or a long string. */
+function tryEncode(machine: Machine, settings: JsonSettings, value: Value): string | undefined {
   machine.step(VALUE_STEPS);
   if (value === undefined || value === NULL) return 'null';
   if (typeof value === 'boolean') return String(value);
   if (typeof value === 'number') return numberText(machine, settings, value);
-  if (typeof value === 'string') return quoted(machine, value);
-  if (!(value instanceof LuaTable)) throw machine.error(`Cannot serialise ${typeOf(value)}: type not supported`);
+  if (typeof value === 'string') return value.length > PIECE_LENGTH ? undefined : `"${escaped(machine, value)}"`;
+  if (value instanceof LuaTable) return undefined;
+  throw machine.error(`Cannot serialise ${typeOf(value)}: type not supported`);
+}
+
+/** Encodes a value that `tryEncode` has left. */
+function* encode(
+  machine: Machine,
+  settings: JsonSettings,
+  output: TextBuilder,
+  value: Value,
+  level: number,
+): Paced<void> {
+  if (!(value instanceof LuaTable)) {
+    output.add('"');
+    yield* output.addMapped(machine.toText(value) ?? '', (piece) => escaped(machine, piece));
+    return output.add('"');
+  }
   if (level > settings.encodeDepth) throw machine.error(`Cannot serialise, excessive nesting (${level})`);
-  const length = listLength(machine, settings, value);
-  if (length > 0) {
-    const items = Array.from({ length }, (_, i) => encode(machine, settings, value.get(i + 1), level + 1));
-    return `[${items.join(',')}]`;
+  const length = yield* listLength(machine, settings, value);
+  const isList = length > 0;
+  output.add(isList ? '[' : '{');
+  let entry = isList ? undefined : value.next(undefined);
+  for (let at = 1; at <= length || entry; at++, entry &&= value.next(entry[0])) {
+    if (at > 1) output.add(',');
+    if (entry) output.add(`"${keyText(machine, settings, entry[0])}":`);
+    const item = entry ? entry[1] : value.get(at);
+    const text = tryEncode(machine, settings, item);
+    if (text === undefined) yield* encode(machine, settings, output, item, level + 1);
+    else output.add(text);
+    if (machine.isPauseDue) yield;
   }
-  const fields: string[] = [];
-  for (let entry = value.next(undefined); entry; entry = value.next(entry[0])) {
-    const [key, field] = entry;
-    if (typeof key !== 'string' && typeof key !== 'number') {
-      throw machine.error(`Cannot serialise ${typeOf(key)}: table key must be a number or string`);
-    }
-    const name = typeof key === 'number' ? `"${numberText(machine, settings, key)}"` : quoted(machine, key);
-    fields.push(`${name}:${encode(machine, settings, field, level + 1)}`);
-  }
-  return `{${fields.join(',')}}`;
+  output.add(isList ? ']' : '}');
+}
+
+function keyText(machine: Machine, settings: JsonSettings, key: Value): string {
+  if (typeof key === 'string') return escaped(machine, key);
+  if (typeof key === 'number') return numberText(machine, settings, key);
+  throw machine.error(`Cannot serialise ${typeOf(key)}: table key must be a number or string`);
 }
 
 function numberText(machine: Machine, { encodesInvalid, precision }: JsonSettings, value: number): string {
@@ -54,19 +78,18 @@ function numberText(machine: Machine, { encodesInvalid, precision }: JsonSetting
   return Number.isNaN(value) ? 'nan' : general(value, precision);
 }
 
-function quoted(machine: Machine, text: string): string {
+function escaped(machine: Machine, text: string): string {
   machine.make(text.length);
   machine.step(text.length / LETTERS_A_STEP);
-  const escaped = text.replace(
+  return text.replace(
     // eslint-disable-next-line no-control-regex -- they are what is escaped
     /["\\/\x00-\x1f\x7f]/g,
     (sign) => ESCAPES[sign] ?? `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-  return `"${escaped}"`;
 }
 
 /** Returns the array length of a table with only integer keys, and otherwise 0. */
-function listLength(machine: Machine, settings: JsonSettings, table: LuaTable): number {
+function* listLength(machine: Machine, settings: JsonSettings, table: LuaTable): Paced<number> {
   let [most, count] = [0, 0];
   for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
     machine.step();
@@ -74,6 +97,7 @@ function listLength(machine: Machine, settings: JsonSettings, table: LuaTable): 
     if (typeof key !== 'number' || !Number.isInteger(key) || key < 1) return 0;
     most = Math.max(most, key);
     count++;
+    if (machine.isPauseDue) yield;
   }
   const { convertsSparse, sparseRatio, sparseSafe } = settings;
   if (sparseRatio === 0 || most <= count * sparseRatio || most <= sparseSafe) return most;
@@ -126,33 +150,37 @@ class JsonReader {
     this.text = text;
   }
 
-  whole(): Value {
-    const value = this.value(this.next(), 1);
+  *whole(): Paced<Value> {
+    const value = yield* this.value(this.next(), 1);
     const rest = this.next();
     if (rest.type !== 'T_END') throw this.expected('the end', rest);
     return value;
   }
 
-  private value(token: JsonToken, level: number): Value {
+  private *value(token: JsonToken, level: number): Paced<Value> {
     const isNested = token.type === 'T_OBJ_BEGIN' || token.type === 'T_ARR_BEGIN';
     if (isNested && level > this.settings.decodeDepth) {
       throw this.machine.error(`Found too many nested data structures (${level}) at character ${token.at}`);
     }
-    if (token.type === 'T_OBJ_BEGIN') return this.object(level);
-    if (token.type === 'T_ARR_BEGIN') return this.list(level);
+    if (token.type === 'T_OBJ_BEGIN') return yield* this.object(level);
+    if (token.type === 'T_ARR_BEGIN') return yield* this.list(level);
+    if (isUnread(token)) return yield* this.escapedString('value');
     if (!('value' in token)) throw this.expected('value', token);
     return token.value;
   }
 
-  private object(level: number): Value {
+  private *object(level: number): Paced<Value> {
     const table = new LuaTable();
     let token = this.next();
     if (token.type === 'T_OBJ_END') return table;
     for (;;) {
       if (token.type !== 'T_STRING') throw this.expected('object key string', token);
+      const key = token.value ?? (yield* this.escapedString('object key string'));
       const colon = this.next();
       if (colon.type !== 'T_COLON') throw this.expected('colon', colon);
-      this.machine.setRaw(table, token.value, this.value(this.next(), level + 1));
+      const first = this.next();
+      this.machine.setRaw(table, key, first.value ?? (yield* this.value(first, level + 1)));
+      if (this.machine.isPauseDue) yield;
       const end = this.next();
       if (end.type === 'T_OBJ_END') return table;
       if (end.type !== 'T_COMMA') throw this.expected('comma or object end', end);
@@ -160,12 +188,13 @@ class JsonReader {
     }
   }
 
-  private list(level: number): Value {
+  private *list(level: number): Paced<Value> {
     const table = new LuaTable();
     let token = this.next();
     if (token.type === 'T_ARR_END') return table;
     for (let index = 1; ; index++) {
-      this.machine.setRaw(table, index, this.value(token, level + 1));
+      this.machine.setRaw(table, index, token.value ?? (yield* this.value(token, level + 1)));
+      if (this.machine.isPauseDue) yield;
       const end = this.next();
       if (end.type === 'T_ARR_END') return table;
       if (end.type !== 'T_COMMA') throw this.expected('comma or array end', end);
@@ -186,8 +215,13 @@ class JsonReader {
       return { type, at };
     }
     if (sign === '"') {
-      const value = this.string();
-      return typeof value === 'string' ? { type: 'T_STRING', value, at } : value;
+      this.at++;
+      const value = this.take(PLAIN);
+      this.machine.scan(value.length);
+      if (text[this.at++] === '"') return { type: 'T_STRING', value, at };
+      // A string with escapes may take long, and is read by `escapedString`.
+      this.at = at - 1;
+      return { type: 'T_STRING', at };
     }
     for (const [word, value] of [
       ['true', true],
@@ -215,25 +249,33 @@ class JsonReader {
     return found;
   }
 
+  private *escapedString(what: string): Paced<string> {
+    const found = yield* this.string();
+    if (typeof found !== 'string') throw this.expected(what, found);
+    return found;
+  }
+
   /** Returns the string, or an error token if it is malformed. */
-  private string(): string | JsonToken {
-    const parts: string[] = [];
+  private *string(): Paced<string | JsonToken> {
+    const output = new TextBuilder(this.machine);
     this.at++;
     for (;;) {
-      parts.push(this.take(PLAIN));
+      this.machine.step();
+      if (this.machine.isPauseDue) yield;
+      output.add(this.take(PLAIN));
       const sign = this.text[this.at];
       if (sign === undefined) return { type: 'unexpected end of string', at: this.at + 1 };
       this.at++;
-      if (sign === '"') return parts.join('');
-      const escaped = this.text[this.at++] ?? '';
-      const plain = UNESCAPED[escaped];
-      if (plain !== undefined) parts.push(plain);
+      if (sign === '"') return output.finish();
+      const letter = this.text[this.at++] ?? '';
+      const plain = UNESCAPED[letter];
+      if (plain !== undefined) output.add(plain);
       else {
-        const character = escaped === 'u' ? this.character() : undefined;
+        const character = letter === 'u' ? this.character() : undefined;
         if (character === undefined) {
-          return { type: `invalid ${escaped === 'u' ? 'unicode ' : ''}escape code`, at: this.at - 1 };
+          return { type: `invalid ${letter === 'u' ? 'unicode ' : ''}escape code`, at: this.at - 1 };
         }
-        parts.push(character);
+        output.add(character);
       }
     }
   }
@@ -255,9 +297,15 @@ class JsonReader {
     return utf8(0x10000 + ((first & 0x3ff) << 10) + (second & 0x3ff));
   }
 
-  private expected(what: string, { type, at }: JsonToken): Error {
+  private expected(what: string, token: JsonToken): Error {
+    const found = isUnread(token) ? finished(this.string()) : token;
+    const { type, at } = typeof found === 'string' ? token : found;
     return this.machine.error(`Expected ${what} but found ${type} at character ${at}`);
   }
+}
+
+function isUnread({ type, value }: JsonToken): boolean {
+  return type === 'T_STRING' && value === undefined;
 }
 
 function utf8(code: number): string {
@@ -290,8 +338,16 @@ export function jsonLibrary(machine: Machine, own?: JsonSettings): LuaTable {
     return settings;
   };
   const functions: Readonly<Record<string, Builtin>> = {
-    decode: (args) => [new JsonReader(machine, settingsOf(), textIn(args)).whole()],
-    encode: (args) => [encode(machine, settingsOf(), only(args))],
+    decode: pausable(function* (args) {
+      return [yield* new JsonReader(machine, settingsOf(), textIn(args)).whole()];
+    }),
+    encode: pausable(function* (args) {
+      const text = tryEncode(machine, settingsOf(), only(args));
+      if (text !== undefined) return [text];
+      const output = new TextBuilder(machine);
+      yield* encode(machine, settingsOf(), output, only(args), 1);
+      return [output.finish()];
+    }),
     new() {
       machine.make(LIBRARY_BYTES);
       return [jsonLibrary(machine, usualSettings())];

@@ -2,8 +2,9 @@
  * Implements the script runtime: resource limits, and the semantics of operators beyond plain arithmetic. One script
  * runs at a time.
  */
+import type { Paced } from '../base/paced.js';
 import { stepsToWrite } from './number-text.js';
-import { type Outcome, Paused } from './pause.js';
+import { type Outcome, Paused, valuesOf } from './pause.js';
 import {
   LuaTable,
   isTruthy,
@@ -48,6 +49,13 @@ const FIELD_BYTES = 64;
 /** The maximum total nesting depth across all active calls, chosen to fit the JavaScript stack. */
 const MOST_LEVELS = 1_800;
 const MOST_STRING_BYTES = 128 * 1024 * 1024;
+const LARGE_BYTES = 1024 * 1024;
+const MAX_CHARGED_BYTES = 8 * LARGE_BYTES;
+const MAX_ROPE_BYTES = 16 * 1024;
+/** A regular expression needs a flat string. This one never matches, so it keeps no reference to it. */
+const FLATTENING = /(?!)/y;
+/** V8 copies a growing array in one step. */
+const MAX_TABLE_ENTRIES = 2 ** 22;
 
 export class Machine {
   /** The current source line, for error messages. */
@@ -75,6 +83,14 @@ export class Machine {
   private levels = 0;
   /** The line of each active function call. */
   private calls: number[] = [];
+  /** Whether scripts are compiled so that their calls can pause, which makes them slower. */
+  readonly isPausable: boolean;
+  /** Is called before a large allocation, and may throw to stop the script. */
+  onAllocation: ((bytes: number) => void) | undefined;
+
+  constructor(isPausable: boolean) {
+    this.isPausable = isPausable;
+  }
 
   /**
    * Runs `work` within `bounds`.
@@ -84,14 +100,9 @@ export class Machine {
     [this.steps, this.bytes, this.levels, this.calls, this.line] = [bounds.steps, bounds.bytes, 0, [], 0];
     this.extraBytes = 0;
     this.script++;
-    // Errors of scripts are thrown often, and where in the interpreter tells nobody anything.
-    const { stackTraceLimit } = Error;
-    Error.stackTraceLimit = 0;
-    try {
-      return work();
-    } finally {
-      Error.stackTraceLimit = stackTraceLimit;
-    }
+    this.pauseBelow = 0;
+    this.pausable = undefined;
+    return withoutStackTraces(work);
   }
 
   /** Resets the limits until the next pause, which is due after `steps` steps. */
@@ -115,6 +126,13 @@ export class Machine {
     const { paused } = this;
     this.pausable = this.paused = undefined;
     return paused ?? values;
+  }
+
+  /** Works like `callPausing`, for a library function. */
+  *callPaced(callee: Value, args: Values): Paced<Values> {
+    let outcome = this.callPausing(callee, args);
+    for (; outcome instanceof Paused; outcome = outcome.resume()) yield;
+    return valuesOf(outcome);
   }
 
   /** Returns the result of a pausable library function, which pauses after each of its pieces. */
@@ -145,10 +163,29 @@ export class Machine {
 
   /** Charges for an allocation of this size that is about to be made. */
   make(bytes: number): void {
-    if (bytes > MOST_STRING_BYTES) throw this.error('string length overflow');
+    this.checkLength(bytes);
     this.bytes -= bytes;
     if (this.bytes + this.extraBytes < 0) throw new Stopped('memory');
-    this.step(bytes / BYTES_A_STEP);
+    if (bytes > LARGE_BYTES) this.onAllocation?.(bytes);
+    this.scan(bytes);
+  }
+
+  /** Charges for one native pass over this many bytes. It cannot be divided, so it always fits in a time slice. */
+  scan(bytes: number): void {
+    this.step((this.isPausable ? Math.min(bytes, MAX_CHARGED_BYTES) : bytes) / BYTES_A_STEP);
+  }
+
+  checkLength(bytes: number): void {
+    if (bytes > MOST_STRING_BYTES) throw this.error('string length overflow');
+  }
+
+  /**
+   * Makes V8 allocate a long concatenation now. It would otherwise do so at its first use, and one time slice could use
+   * thousands of them between two checks of the heap.
+   */
+  flattened(text: string): string {
+    if (this.isPausable && text.length > MAX_ROPE_BYTES) FLATTENING.test(text);
+    return text;
   }
 
   /** Converts a string or number to a string. Returns undefined for any other value. */
@@ -241,6 +278,7 @@ export class Machine {
     if (table.isReadOnly) throw this.error('Attempt to modify a readonly table');
     if (key === undefined) throw this.error('table index is nil');
     if (key !== key) throw this.error('table index is NaN');
+    if (table.capacity > MAX_TABLE_ENTRIES) throw new Stopped('memory');
     this.make(FIELD_BYTES);
     table.set(key, value);
   }
@@ -275,7 +313,7 @@ export class Machine {
     const [a, b] = [this.toText(left), this.toText(right)];
     if (a !== undefined && b !== undefined) {
       this.make(a.length + b.length);
-      return a + b;
+      return this.flattened(a + b);
     }
     const handler = this.metatableOf(left)?.get('__concat') ?? this.metatableOf(right)?.get('__concat');
     if (handler !== undefined) return this.call(handler, [left, right])[0];
@@ -349,6 +387,17 @@ export class Machine {
   private cannotCompare(left: Value, right: Value): never {
     const [a, b] = [typeOf(left), typeOf(right)];
     throw this.error(a === b ? `attempt to compare two ${a} values` : `attempt to compare ${a} with ${b}`);
+  }
+}
+
+/** Scripts may raise many errors, whose position in the interpreter is of no use. */
+export function withoutStackTraces<Result>(work: () => Result): Result {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return work();
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
   }
 }
 

@@ -2,9 +2,11 @@
  * Implements `cmsgpack`, which converts values to and from MessagePack as in Redis: strings are `str`, and neither
  * `bin` nor extensions are supported.
  */
-import { type Arguments, type Builtin, library } from './arguments.js';
+import { ITEMS_A_PIECE, type Paced } from '../base/paced.js';
+import { type Arguments, type Builtin, library, pausable } from './arguments.js';
 import type { Machine } from './machine.js';
 import { floatAt, floatBytes, integerAt, integerBytes } from './packed-numbers.js';
+import { TextBuilder } from './text-builder.js';
 import { LuaError, LuaTable, type Value, type Values } from './values.js';
 
 const VALUE_STEPS = 5;
@@ -15,13 +17,13 @@ const MOST_VALUES = 7_999;
 /** The maximum nesting depth when reading. Redis allows 4,000, which would overflow the JavaScript stack. */
 const MOST_LEVELS_READ = 1_000;
 const INT64 = 2 ** 63;
-const INT32 = 2 ** 31;
 
 const NIL = '\xc0';
 
 // ------------------------------------------------------------------ writing
 
-function encode(machine: Machine, value: Value, level: number): string {
+/** Returns a table as it is. */
+function encodeScalar(machine: Machine, value: Value, level: number): string | LuaTable {
   machine.step(VALUE_STEPS);
   if (typeof value === 'string') {
     machine.make(value.length);
@@ -29,19 +31,38 @@ function encode(machine: Machine, value: Value, level: number): string {
   }
   if (typeof value === 'boolean') return value ? '\xc3' : '\xc2';
   if (typeof value === 'number') return encodeNumber(value);
-  if (!(value instanceof LuaTable) || level === MOST_LEVELS) return NIL;
-  const parts: string[] = [];
-  const count = entriesOf(machine, value);
-  if (isList(value, count)) {
-    parts.push(head(count, [0x90, 15], [undefined, 0xdc, 0xdd]));
-    for (let at = 1; at <= count; at++) parts.push(encode(machine, value.get(at), level + 1));
-  } else {
-    parts.push(head(count, [0x80, 15], [undefined, 0xde, 0xdf]));
-    for (let entry = value.next(undefined); entry; entry = value.next(entry[0])) {
-      parts.push(encode(machine, entry[0], level + 1), encode(machine, entry[1], level + 1));
-    }
+  return value instanceof LuaTable && level < MOST_LEVELS ? value : NIL;
+}
+
+function* encodeAll(machine: Machine, output: TextBuilder, values: Values, level: number): Paced<void> {
+  for (const value of values) {
+    const encoded = encodeScalar(machine, value, level);
+    if (typeof encoded === 'string') output.add(encoded);
+    else yield* encodeAll(machine, output, yield* openTable(machine, output, encoded), level + 1);
+    if (machine.isPauseDue) yield;
   }
-  return parts.join('');
+}
+
+/** Writes the header of a table, and returns the values that follow it. A list has exactly the keys 1 to n. */
+function* openTable(machine: Machine, output: TextBuilder, table: LuaTable): Paced<Values> {
+  let [count, maxKey] = [0, 0];
+  for (let entry = table.next(undefined); entry; entry = table.next(entry[0]), count++) {
+    const [key] = entry;
+    maxKey = Math.max(maxKey, typeof key === 'number' && Number.isInteger(key) && key >= 1 ? key : Infinity);
+    machine.step();
+    if (machine.isPauseDue) yield;
+  }
+  const isList = maxKey === count;
+  output.add(
+    isList ? head(count, [0x90, 15], [undefined, 0xdc, 0xdd]) : head(count, [0x80, 15], [undefined, 0xde, 0xdf]),
+  );
+  const values: Value[] = [];
+  for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
+    if (isList) values.push(table.get(values.length + 1));
+    else values.push(entry[0], entry[1]);
+    if (values.length % ITEMS_A_PIECE === 0) yield;
+  }
+  return values;
 }
 
 /**
@@ -73,22 +94,6 @@ function encodeNumber(value: number): string {
   return String.fromCharCode((value < 0 ? 0xd0 : 0xcc) + size) + integerBytes(value, 2 ** size);
 }
 
-function entriesOf(machine: Machine, table: LuaTable): number {
-  let count = 0;
-  for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) count++;
-  machine.step(count);
-  return count;
-}
-
-/** Returns whether the table has exactly the keys 1 to `count`. */
-function isList(table: LuaTable, count: number): boolean {
-  for (let entry = table.next(undefined); entry; entry = table.next(entry[0])) {
-    const [key] = entry;
-    if (typeof key !== 'number' || !Number.isInteger(key) || key < 1 || key > count || key >= INT32) return false;
-  }
-  return true;
-}
-
 // ------------------------------------------------------------------ reading
 
 class MessageReader {
@@ -106,7 +111,8 @@ class MessageReader {
     return this.at >= this.text.length;
   }
 
-  value(level = 1): Value {
+  /** Returns a scalar, or the work that reads a table. */
+  value(level = 1): Value | Paced<LuaTable> {
     this.machine.step(VALUE_STEPS);
     const sign = this.integer(1, false);
     if (sign < 0x80) return sign;
@@ -161,19 +167,26 @@ class MessageReader {
     return this.text.slice(from, this.at);
   }
 
-  private list(length: number, level: number): LuaTable {
+  private *list(length: number, level: number): Paced<LuaTable> {
     if (level > MOST_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_array');
     const table = new LuaTable();
-    for (let index = 1; index <= length; index++) this.machine.setRaw(table, index, this.value(level + 1));
+    for (let index = 1; index <= length; index++) {
+      const item = this.value(level + 1);
+      this.machine.setRaw(table, index, isUnread(item) ? yield* item : item);
+      if (this.machine.isPauseDue) yield;
+    }
     return table;
   }
 
-  private map(length: number, level: number): LuaTable {
+  private *map(length: number, level: number): Paced<LuaTable> {
     if (level > MOST_LEVELS_READ) throw overflow(this.machine, 'in function mp_decode_to_lua_hash');
     const table = new LuaTable();
     for (let left = length; left > 0; left--) {
-      const key = this.value(level + 1);
-      const value = this.value(level + 1);
+      let key = this.value(level + 1);
+      if (isUnread(key)) key = yield* key;
+      let value = this.value(level + 1);
+      if (isUnread(value)) value = yield* value;
+      if (this.machine.isPauseDue) yield;
       // Told without a place, as by functions of C.
       if (key === undefined || key !== key) {
         throw new LuaError(`table index is ${key === undefined ? 'nil' : 'NaN'}`, this.machine.line);
@@ -192,6 +205,10 @@ class MessageReader {
   }
 }
 
+function isUnread(item: Value | Paced<LuaTable>): item is Paced<LuaTable> {
+  return typeof item === 'object';
+}
+
 function overflow(machine: Machine, why: string): LuaError {
   return machine.error(`stack overflow (${why})`);
 }
@@ -200,7 +217,7 @@ function overflow(machine: Machine, why: string): LuaError {
  * Returns up to `limit` values from `offset` on, preceded by the offset of the next value, or -1 at the end. If both
  * are 0, returns all values and no offset.
  */
-function unpack(args: Arguments, limit: number, offset: number): Values {
+function* unpack(args: Arguments, limit: number, offset: number): Paced<Values> {
   const { machine } = args;
   const text = args.text(0);
   if (offset < 0 || limit < 0) {
@@ -216,19 +233,22 @@ function unpack(args: Arguments, limit: number, offset: number): Values {
     if (values.length === MOST_VALUES) {
       throw overflow(machine, 'too many return values at once; use unpack_one or unpack_limit instead.');
     }
-    values.push(reader.value());
+    const item = reader.value();
+    values.push(isUnread(item) ? yield* item : item);
   }
   return isAll ? values : [reader.isAtEnd ? -1 : reader.at, ...values];
 }
 
 const FUNCTIONS: Readonly<Record<string, Builtin>> = {
-  pack(args) {
+  pack: pausable(function* (args) {
     if (args.count === 0) throw args.fault(-1, 'MessagePack pack needs input.');
-    return [args.values.map((value) => encode(args.machine, value, 0)).join('')];
-  },
-  unpack: (args) => unpack(args, 0, 0),
-  unpack_one: (args) => unpack(args, 1, args.integer(1, 0)),
-  unpack_limit: (args) => unpack(args, args.integer(1), args.integer(2, 0)),
+    const output = new TextBuilder(args.machine);
+    yield* encodeAll(args.machine, output, args.values, 0);
+    return [output.finish()];
+  }),
+  unpack: pausable((args) => unpack(args, 0, 0)),
+  unpack_one: pausable((args) => unpack(args, 1, args.integer(1, 0))),
+  unpack_limit: pausable((args) => unpack(args, args.integer(1), args.integer(2, 0))),
 };
 
 export function messagePackLibrary(machine: Machine): LuaTable {

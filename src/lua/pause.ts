@@ -1,14 +1,16 @@
 /**
- * Lets a script yield to other work. It pauses between two loop iterations or within a long command, and each enclosing
- * block and call passes up its continuation. Only a call that is a whole statement, or the sole expression of an
- * assignment or return, can pause. A function called from within an expression or by a library runs to completion.
+ * Lets a script yield to other work. It pauses between two loop iterations, before a call (replay.ts) or within a long
+ * library function, and each enclosing block and call passes up its continuation. A metamethod, an iterator and a
+ * callback of a library function other than `pcall` and `xpcall` run to completion.
  */
-import type { Values } from './values.js';
+import { NOTHING, type Values } from './values.js';
 
 export const BREAK = Symbol('break');
 /** How a statement ended. Undefined means that the next statement follows; values are the function's return values. */
 export type Ended = undefined | typeof BREAK | Values;
 export type Outcome = Ended | Paused;
+
+export const valuesOf = (ended: Ended): Values => (ended === undefined || ended === BREAK ? NOTHING : ended);
 
 export class Paused {
   readonly resume: () => Outcome;

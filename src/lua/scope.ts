@@ -8,12 +8,16 @@ export interface Cell {
   value: Value;
 }
 
+const NOT_RECORDING: unknown[] = [];
+
 /** The state of one function call. */
 export class Frame {
   readonly locals: Value[] = [];
   readonly cells: Cell[] = [];
   /** Whether the caller can be suspended and resumed (pause.ts). */
   mayPause = false;
+  /** The finished subexpressions of the running statement (replay.ts). */
+  recorded = NOT_RECORDING;
   /** The cells captured from enclosing functions (upvalues). */
   readonly kept: readonly Cell[];
   /** The values of `...`. */

@@ -1,6 +1,8 @@
-import type { Arguments, Builtin } from './arguments.js';
+import type { Paced } from '../base/paced.js';
+import { type Arguments, type Builtin, pausable } from './arguments.js';
 import { format } from './format.js';
 import { Match } from './patterns.js';
+import { TextBuilder } from './text-builder.js';
 import { LuaTable, isTruthy, toText, typeOf, type Value, type Values } from './values.js';
 
 /** Lua's own limit. */
@@ -14,11 +16,11 @@ function offsetOf(at: number, length: number): number {
   return at < 0 ? Math.max(length + at + 1, 0) : at;
 }
 
-function find(args: Arguments, isFind: boolean): Values {
+function* find(args: Arguments, isFind: boolean): Paced<Values> {
   const [text, pattern] = [args.text(0), args.text(1)];
   const start = Math.min(Math.max(offsetOf(args.integer(2, 1), text.length) - 1, 0), text.length);
   if (isFind && (isTruthy(args.values[3]) || !SPECIAL.test(pattern))) {
-    args.machine.step(1 + text.length / 64);
+    args.machine.scan(text.length - start);
     const at = text.indexOf(pattern, start);
     return at < 0 ? [undefined] : [at + 1, at + pattern.length];
   }
@@ -31,6 +33,7 @@ function find(args: Arguments, isFind: boolean): Values {
       return isFind ? [from + 1, end, ...captures] : captures;
     }
     if (isAnchored) break;
+    if (args.machine.isPauseDue) yield;
   }
   return [undefined];
 }
@@ -52,7 +55,7 @@ function eachMatch(args: Arguments): Values {
   return [next];
 }
 
-function replace(args: Arguments): Values {
+function* replace(args: Arguments): Paced<Values> {
   const [text, pattern] = [args.text(0), args.text(1)];
   const by = args.values[2];
   if (toText(by) === undefined && !(by instanceof LuaTable) && typeof by !== 'function') {
@@ -61,7 +64,7 @@ function replace(args: Arguments): Values {
   const most = args.integer(3, text.length + 1);
   const isAnchored = pattern.startsWith('^');
   const match = new Match(args.machine, text, pattern);
-  const parts: string[] = [];
+  const output = new TextBuilder(args.machine);
   let [at, count] = [0, 0];
   while (count < most) {
     const end = match.at(at, isAnchored ? 1 : 0);
@@ -69,16 +72,17 @@ function replace(args: Arguments): Values {
       count++;
       const part = replacement(args, by, match, text.slice(at, end), match.values(at, end));
       args.machine.make(part.length);
-      parts.push(part);
+      output.add(part);
     }
     if (end !== undefined && end > at) at = end;
-    else if (at < text.length) parts.push(text[at++] ?? '');
+    else if (at < text.length) output.add(text[at++] ?? '');
     else break;
     if (isAnchored) break;
+    if (args.machine.isPauseDue) yield;
   }
-  parts.push(text.slice(at));
+  output.add(text.slice(at));
   args.machine.make(text.length);
-  return [parts.join(''), count];
+  return [output.finish(), count];
 }
 
 function replacement({ machine }: Arguments, by: Value, match: Match, whole: string, captures: Values): string {
@@ -99,11 +103,19 @@ function replacement({ machine }: Arguments, by: Value, match: Match, whole: str
   return told;
 }
 
-function changed(args: Arguments, change: (text: string) => string): string {
-  const text = args.text(0);
-  args.machine.make(text.length);
-  args.machine.step(text.length / LETTERS_A_STEP);
-  return change(text);
+/** @param change Transforms a piece of the text, which starts at `at`. */
+function changing(change: (piece: string, text: string, at: number) => string): Builtin {
+  return pausable(function* (args) {
+    const { machine } = args;
+    const text = args.text(0);
+    const output = new TextBuilder(machine);
+    machine.make(text.length);
+    yield* output.addMapped(text, (piece, at) => {
+      machine.step(piece.length / LETTERS_A_STEP);
+      return change(piece, text, at);
+    });
+    return [output.finish()];
+  });
 }
 
 export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
@@ -121,25 +133,29 @@ export const STRING_LIBRARY: Readonly<Record<string, Builtin>> = {
     if (wrong >= 0) throw args.fault(wrong, 'invalid value');
     return [String.fromCharCode(...codes)];
   },
-  find: (args) => find(args, true),
+  find: (args) => args.paced(find(args, true)),
   format: (args) => [format(args)],
   gfind: eachMatch,
   gmatch: eachMatch,
-  gsub: replace,
+  gsub: pausable(replace),
   len: (args) => [args.text(0).length],
-  lower: (args) => [changed(args, (text) => text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase()))],
-  match: (args) => find(args, false),
+  lower: changing((text) => text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())),
+  match: (args) => args.paced(find(args, false)),
   rep(args) {
     const text = args.text(0);
     const times = Math.max(args.integer(1), 0);
     args.machine.make(text.length * times);
-    return [text.repeat(times)];
+    return [args.machine.flattened(text.repeat(times))];
   },
-  reverse: (args) => [changed(args, (text) => Buffer.from(text, 'latin1').reverse().toString('latin1'))],
+  reverse: changing(({ length }, text, at) =>
+    Buffer.from(text.slice(-at - length, text.length - at), 'latin1')
+      .reverse()
+      .toString('latin1'),
+  ),
   sub(args) {
     const text = args.text(0);
     const from = offsetOf(args.integer(1), text.length);
     return [text.slice(Math.max(from, 1) - 1, offsetOf(args.integer(2, -1), text.length))];
   },
-  upper: (args) => [changed(args, (text) => text.replace(/[a-z]+/g, (letters) => letters.toUpperCase()))],
+  upper: changing((text) => text.replace(/[a-z]+/g, (letters) => letters.toUpperCase())),
 };

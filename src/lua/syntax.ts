@@ -57,8 +57,10 @@ export type Expression = Placed &
 
 export type Block = readonly Statement[];
 
-export type Statement = Placed &
-  (
+export type Statement = Placed & {
+  /** Whether its own expressions contain calls. Those in nested blocks do not count. */
+  hasCalls?: boolean;
+} & (
     | { readonly type: 'local'; readonly names: readonly string[]; readonly values: readonly Expression[] }
     | { readonly type: 'assign'; readonly targets: readonly Expression[]; readonly values: readonly Expression[] }
     | { readonly type: 'call'; readonly call: Expression }

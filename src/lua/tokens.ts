@@ -11,6 +11,7 @@ const NAME = /[A-Za-z_]\w*/y;
 const NUMBER = /\.?\d(?:[eE][+-]?|[\w.])*/y;
 const WHOLE_NUMBER = /^(?:0[xX][\da-fA-F]+|(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)$/;
 const SIGN = /\.\.\.|\.\.|==|~=|<=|>=|[-+*/%^#<>=(){}[\];:,.]/y;
+const PLAIN = /[^\\\n"']*/y;
 const LONG = /\[(=*)\[/y;
 const ESCAPES: Readonly<Record<string, string>> = {
   a: '\x07',
@@ -28,6 +29,8 @@ export class Tokens {
   private line = 1;
   /** The line of the most recently consumed token. */
   lastLine = 1;
+  /** The number of consumed tokens. */
+  count = 0;
   /** The next token, and the one after it once it has been requested. */
   next: Token;
   private following: Token | undefined;
@@ -43,6 +46,7 @@ export class Tokens {
     const { next } = this;
     this.next = this.following ?? this.read();
     this.following = undefined;
+    this.count++;
     this.lastLine = next.line;
     return next;
   }
@@ -127,7 +131,10 @@ export class Tokens {
         return value;
       }
       if (character !== '\\') {
-        value += character;
+        PLAIN.lastIndex = at + 1;
+        const rest = PLAIN.exec(text)?.[0] ?? '';
+        value += character + rest;
+        at += rest.length;
         continue;
       }
       const escaped = text[++at] ?? '';

@@ -3,6 +3,7 @@
  * unchanged.
  */
 import { numberToText } from './number-text.js';
+import { ShardedMap } from './sharded-map.js';
 
 /** The type of `cjson.null`, which represents a missing value where nil would mean no value at all. */
 class Userdata {
@@ -70,6 +71,7 @@ interface Field {
 
 /** Removed fields are kept until there are this many and they outnumber the live ones. */
 const MOST_REMOVED = 32;
+const MAX_UNSHARDED_FIELDS = 16_384;
 
 export class LuaTable {
   /** The array part: the values of keys 1, 2 and so on. Those in the middle may be nil. */
@@ -77,7 +79,7 @@ export class LuaTable {
   metatable: LuaTable | undefined;
   /** Whether only the host program may modify the table. */
   isReadOnly = false;
-  private fields: Map<Value, Field> | undefined;
+  private fields: Map<Value, Field> | ShardedMap<Value, Field> | undefined;
   private first: Field | undefined;
   private last: Field | undefined;
   private removed = 0;
@@ -118,6 +120,11 @@ export class LuaTable {
       }
     }
     this.setField(key, value);
+  }
+
+  /** The number of entries, including removed ones that still take space. */
+  get capacity(): number {
+    return this.items.length + (this.fields?.size ?? 0);
   }
 
   /** A border of the table: an index followed by nil. With nils in the middle it is one of several, as in Lua. */
@@ -167,6 +174,8 @@ export class LuaTable {
     if (value === undefined) return;
     this.fields ??= new Map();
     if (this.removed > MOST_REMOVED && this.removed * 2 > this.fields.size) this.forgetRemoved();
+    if (this.fields.size === MAX_UNSHARDED_FIELDS && this.fields instanceof Map)
+      this.fields = new ShardedMap(this.fields);
     const field = { key, value, next: undefined };
     if (this.last === undefined) this.first = field;
     else this.last.next = field;
@@ -175,9 +184,10 @@ export class LuaTable {
   }
 
   private forgetRemoved(): void {
-    const fields = this.fields ?? [];
+    let field = this.first;
     [this.fields, this.first, this.last, this.removed] = [new Map(), undefined, undefined, 0];
-    for (const [key, { value }] of fields) if (value !== undefined) this.setField(key, value);
+    for (; field !== undefined; field = field.next)
+      if (field.value !== undefined) this.setField(field.key, field.value);
   }
 
   /** Moves fields that now continue the array part from the hash part into it. */

@@ -168,7 +168,7 @@ export interface ScriptEngine {
   /** Stops the staged programs on this node that run a script of this kind, and returns whether there were any. */
   kill(kind: ScriptKind): boolean;
   /** Returns why the text is not a valid script, or undefined if it is. */
-  faultOf(text: Uint8Array): string | undefined;
+  faultOf(text: Uint8Array): Paced<string | undefined>;
   /** The keys that scripts have accessed since `begin`, in their state at that time. */
   readonly seen: readonly SeenKey[];
   /** Returns the combined changes of those scripts. */

@@ -1,14 +1,15 @@
 /** Caches the most recently used scripts in compiled form. A batch names them by their SHA-1 digest. */
 import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
+import { finished, type Paced } from '../../base/paced.js';
 import type { Features } from '../../compat/features.js';
 import type { Interpreter } from '../../lua/interpreter.js';
 import type { LuaFunction } from '../../lua/values.js';
 import { CommandError } from '../exec/command.js';
 import { shebangFlags } from './shebang.js';
 
-/** The limit on their total source size. Compiled, they take a few hundred times as much memory. */
-const MAX_COMPILED_BYTES = 256 * 1024;
+/** The limit on their total source size. Compiled, they take up to a few hundred times as much memory. */
+export const MAX_COMPILED_BYTES = 512 * 1024;
 
 export interface Compiled {
   readonly run: LuaFunction;
@@ -44,7 +45,21 @@ export class CompiledScripts {
       compiled.set(source, known);
       return known;
     }
-    const made = { flags: shebangFlags(source), run: this.interpreter.compile(source) };
+    return finished(this.load(source));
+  }
+
+  has(source: string): boolean {
+    return this.compiled.has(source);
+  }
+
+  /** Works like `get`, for a source of any length. */
+  *load(source: string): Paced<Compiled> {
+    const { compiled } = this;
+    const made = compiled.get(source) ?? {
+      flags: shebangFlags(source),
+      run: yield* this.interpreter.compilePaced(source),
+    };
+    if (compiled.has(source)) return made;
     compiled.set(source, made);
     this.sources.set(digestOf(source), source);
     this.bytes += source.length;

@@ -20,11 +20,14 @@ export interface EntryPoint extends Compiled {
 }
 
 export class LuaRuntime {
-  readonly interpreter = new Interpreter(randomInt(2 ** 32));
-  readonly compiled = new CompiledScripts(this.interpreter);
+  readonly interpreter: Interpreter;
+  readonly compiled: CompiledScripts;
   host: ScriptHost | undefined;
 
-  constructor() {
+  /** @param isPausable Whether its scripts run in time slices. */
+  constructor(isPausable: boolean) {
+    this.interpreter = new Interpreter(randomInt(2 ** 32), isPausable);
+    this.compiled = new CompiledScripts(this.interpreter);
     const { machine } = this.interpreter;
     const functions = redisLibrary(() => {
       if (this.host === undefined) throw machine.error('no script is running');

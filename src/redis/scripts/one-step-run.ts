@@ -194,8 +194,8 @@ export class OneStepRun {
     return LIMITS.maxTransactionBytes;
   }
 
-  protected onLongSource(_source: string): void {
-    needsStaging();
+  protected onLongSource(source: string): void {
+    if (!this.lua.compiled.has(source)) needsStaging();
   }
 
   protected hostFor(executor: Executor): ScriptHost {

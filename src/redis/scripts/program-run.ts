@@ -4,6 +4,7 @@
  */
 import { MalformedBytes } from '../../base/byte-reader.js';
 import { errorFields } from '../../base/log.js';
+import type { Paced } from '../../base/paced.js';
 import type { Features } from '../../compat/features.js';
 import { nameOf } from '../../store/databases.js';
 import type { TransactionOverlay } from '../../store/overlay/transaction-overlay.js';
@@ -29,6 +30,8 @@ export interface EngineDeps {
   /** The subscribers to key changes on this node. */
   readonly watch: KeyWatch | undefined;
   readonly features: Features;
+  /** Compiles a long script for later runs in one step, if it fits their cache. */
+  precompile(source: string): Paced<void>;
 }
 
 /** The keys and permissions of a script or command list. */

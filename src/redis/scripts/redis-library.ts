@@ -3,8 +3,9 @@ import { createHash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/log.js';
 import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
-import type { Arguments, Builtin } from '../../lua/arguments.js';
+import { type Arguments, type Builtin, pausable } from '../../lua/arguments.js';
 import { general, stepsToWrite } from '../../lua/number-text.js';
+import { PIECE_LENGTH } from '../../lua/text-builder.js';
 import { LuaTable, LuaError, NOTHING, type Value, type Values } from '../../lua/values.js';
 import { REDIS_VERSION } from '../commands/connection-commands.js';
 import { isError, type Protocol, type Reply } from '../resp/replies.js';
@@ -74,16 +75,22 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   const wordsOf = (args: Arguments): readonly Buffer[] | Refusal => {
     const { values, machine } = args;
     const words: Buffer[] = [];
-    let steps = COMMAND_STEPS + values.length * WORD_STEPS;
+    let [bytes, chargedBytes] = [0, 0];
+    for (const value of values) {
+      if (typeof value !== 'string') continue;
+      bytes += value.length;
+      // The command charges for the rest of a large element.
+      chargedBytes += Math.min(value.length, LIMITS.maxTransactionBytes);
+    }
+    // The arguments are charged before they are copied, because they may repeat one long string.
+    const isLarge = machine.isPausable && bytes > LIMITS.maxTransactionBytes;
+    machine.step(COMMAND_STEPS + values.length * WORD_STEPS + (isLarge ? 0 : chargedBytes / BYTES_A_STEP));
+    if (isLarge) machine.make(bytes);
     for (const value of values) {
       if (typeof value === 'number') machine.step(stepsToWrite(value));
       const word = wordOf(value);
-      if (word === undefined) continue;
-      words.push(word);
-      // The command charges for the rest of a large element, which must fit the budget of one time slice.
-      steps += Math.min(word.length, LIMITS.maxTransactionBytes) / BYTES_A_STEP;
+      if (word !== undefined) words.push(word);
     }
-    machine.step(steps);
     if (values.length === 0) return refusal('Please specify at least one argument for this redis lib call');
     if (words.length < values.length) return refusal('Lua redis lib command arguments must be strings or integers');
     return words;
@@ -95,8 +102,9 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     if (raises) throw new LuaError(value, machine.line);
     return [value];
   };
-  const inTurns = function* (args: Arguments, words: readonly Buffer[], raises: boolean): Paced<Values> {
+  const callPaced = function* (args: Arguments, words: readonly Buffer[], raises: boolean): Paced<Values> {
     const { protocol } = host();
+    if (args.machine.isPauseDue) yield;
     const reply = yield* host().commandTimeSliced(words);
     return deliver(args, yield* luaValuePaced(reply, protocol), raises && isError(reply));
   };
@@ -104,7 +112,7 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
   const call = (raises: boolean): Builtin => {
     return (args) => {
       const words = wordsOf(args);
-      if (args.mayPause && !('type' in words)) return args.machine.inPieces(inTurns(args, words, raises));
+      if (args.mayPause && !('type' in words)) return args.machine.inPieces(callPaced(args, words, raises));
       const reply = 'type' in words ? words : host().command(words);
       return deliver(args, luaValue(reply, host().protocol), raises && isError(reply));
     };
@@ -124,11 +132,18 @@ export function redisLibrary(host: () => ScriptHost): Readonly<Record<string, Bu
     pcall: call(false),
     error_reply: answer('err'),
     status_reply: answer('ok'),
-    sha1hex(args) {
+    sha1hex: pausable(function* (args) {
       if (args.count !== 1) throw raised(args, 'ERR wrong number of arguments');
-      args.machine.step(COMMAND_STEPS + args.text(0).length / BYTES_A_STEP);
-      return [createHash('sha1').update(args.text(0), 'latin1').digest('hex')];
-    },
+      const [text, hash] = [args.text(0), createHash('sha1')];
+      args.machine.step(COMMAND_STEPS);
+      for (let at = 0; at < text.length; at += PIECE_LENGTH) {
+        const piece = text.slice(at, at + PIECE_LENGTH);
+        args.machine.step(piece.length / BYTES_A_STEP);
+        hash.update(piece, 'latin1');
+        if (args.machine.isPauseDue) yield;
+      }
+      return [hash.digest('hex')];
+    }),
     log(args) {
       if (args.count < 2) throw raised(args, 'ERR redis.log() requires two arguments or more.');
       const level = args.values[0];

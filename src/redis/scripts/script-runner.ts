@@ -4,6 +4,7 @@
  * effects, and one that is stopped has none.
  */
 import { LIMITS } from '../../base/limits.js';
+import type { Paced } from '../../base/paced.js';
 import { FIRST_CLUSTER_VERSION } from '../../cluster/cluster-version.js';
 import { type Features, featuresOf } from '../../compat/features.js';
 import type { Bounds } from '../../lua/machine.js';
@@ -24,7 +25,7 @@ import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { BranchCache } from '../exec/branch-cache.js';
 import type { Command } from '../exec/command.js';
 import { executeLone } from '../exec/lone-command.js';
-import { checkSourceSize, maxSourceBytes } from './compiled-scripts.js';
+import { checkSourceSize, MAX_COMPILED_BYTES, maxSourceBytes } from './compiled-scripts.js';
 import { faultText, LuaRuntime } from './lua-runtime.js';
 import { OneStepRun } from './one-step-run.js';
 import { type EngineDeps, ProgramRun } from './program-run.js';
@@ -43,7 +44,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   readonly log: ScriptLog;
   private readonly bounds: Bounds;
   /** One-step runs share these. */
-  private readonly lua = new LuaRuntime();
+  private readonly lua = new LuaRuntime(false);
   private readonly overlay = new TransactionOverlay();
   private isHere: BuiltKeys | undefined;
   private readonly branchCache = new BranchCache();
@@ -102,16 +103,20 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     isHere?: BuiltKeys,
     remote?: RemoteKeys,
   ): LongScript {
-    const [lua, overlay] = [new LuaRuntime(), new TransactionOverlay()];
+    const [lua, overlay] = [new LuaRuntime(true), new TransactionOverlay()];
     if (remote !== undefined) lua.seed(remote.random);
     overlay.begin(read, nowMs, true, remote);
     return new UnstagedRun(this, new ProgramRun(this, overlay, isHere), lua, this.bounds).beginLong(request);
   }
 
-  faultOf(text: Uint8Array): string | undefined {
+  *precompile(source: string): Paced<void> {
+    if (source.length <= MAX_COMPILED_BYTES) yield* this.lua.compiled.load(source);
+  }
+
+  *faultOf(text: Uint8Array): Paced<string | undefined> {
     try {
       checkSourceSize(text, maxSourceBytes(this.features));
-      this.lua.compiled.get(textOf(text));
+      yield* (text.length <= MAX_COMPILED_BYTES ? this.lua : new LuaRuntime(false)).compiled.load(textOf(text));
       return undefined;
     } catch (error) {
       return faultText(error);

@@ -37,8 +37,8 @@ import type { ScriptHost } from './redis-library.js';
 import { LIBRARY_SHEBANG } from './shebang.js';
 import { LimitExceeded, SizeExceeded, StagedBudget, type StagedLimits, STEPS_PER_SLICE } from './staged-budget.js';
 
-/** Limits what a script does where it cannot pause, as in a metamethod. It allows one copy of the longest string. */
-const SLICE_BOUNDS: Bounds = { steps: 3 * LIMITS.maxScriptSteps, bytes: LIMITS.maxAtomicBytes };
+/** Limits what a script does where it cannot pause, as in a metamethod. */
+const SLICE_BOUNDS: Bounds = { steps: LIMITS.maxScriptSteps, bytes: LIMITS.maxAtomicBytes };
 
 const KILLED: ScriptAnswer = {
   encodedReply: Buffer.from(errorText('ERR Script killed by user with SCRIPT KILL...')),
@@ -150,15 +150,18 @@ export class StagedRunner {
 
   private *runScript(attempt: Attempt, program: Program, access: Access): Paced<Uint8Array> {
     const { run, budget, remote } = attempt;
-    const lua = (this.lua ??= new LuaRuntime());
+    const lua = (this.lua ??= new LuaRuntime(true));
     const { machine } = lua.interpreter;
     const source = textOf(program.text);
     const published: PublishedMessage[] = [];
     const output = outputFor(budget);
     this.killable = source.startsWith(LIBRARY_SHEBANG) ? 'function' : 'script';
     lua.seed(remote.random);
+    machine.onAllocation = (bytes) => budget.checkMemory(bytes);
     try {
       checkSourceSize(source, LIMITS.maxScriptBytes);
+      yield* lua.compiled.load(source);
+      if (source.length > LIMITS.maxOneStepScriptBytes) yield* this.engine.precompile(source);
       const declared = new DeclaredKeys(access.declared.all.slice(0, program.scope?.declared));
       const names = withUnstorable(yield* mapPaced(declared.all, keyText), program);
       const entry = lua.enter(source, names, yield* textsOf(program.args), SLICE_BOUNDS);

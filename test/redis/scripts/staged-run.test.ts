@@ -186,6 +186,6 @@ test('a script pauses before a command whose keys can be fetched', () => {
     trace.push('read');
     return read(request);
   };
-  cache.script("return redis.call('EXISTS', 'a', '', 'b')");
+  cache.script("pcall(function() if redis.call('EXISTS', 'a', '', 'b') == 1 then end end)");
   expect(trace).toEqual(['prefetch a', 'prefetch b', 'pause', 'read', 'read']);
 });
