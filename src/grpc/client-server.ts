@@ -41,6 +41,7 @@ import {
   type EccStatus,
   type FindScriptRequest,
   type GroupLoss,
+  type KillScriptsRequest,
   type MapResponse,
   type NodeActivityRequest,
   type NodeActivityResponse,
@@ -246,6 +247,9 @@ export class ClientServer {
       })),
       findScript: cluster('find-script', 'admin', ({ digest }: FindScriptRequest) =>
         Promise.resolve({ text: admin.findScript(digest) }),
+      ),
+      killScripts: cluster('kill-scripts', 'admin', ({ functions }: KillScriptsRequest) =>
+        Promise.resolve({ killed: admin.killScripts(functions ? 'function' : 'script') }),
       ),
       capture: cluster('capture', 'admin', (request: CaptureRequest, authContext) => {
         authContext?.mayBackUp();

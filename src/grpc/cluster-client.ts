@@ -11,6 +11,7 @@ import type { UserReport, UserSetting } from '../service/cluster-admin.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import type { Dialer } from '../security/dialer.js';
+import type { ScriptKind } from '../store/scripts.js';
 import { openChannel, waitUntilReady, whyUnsafe } from './channel.js';
 import { ClusterDefinition } from './generated/dcache/v1/cluster.js';
 import { serviceDefinition } from './service-definition.js';
@@ -185,6 +186,19 @@ export async function findScript(
     callUnary(client, METHODS.findScript, { digest }, { peer: address, timeoutMs }),
   );
   return text;
+}
+
+/** Stops the scripts that run on a node, and resolves with whether there were any. */
+export async function killScripts(
+  address: string,
+  kind: ScriptKind,
+  timeoutMs: number,
+  dialer?: Dialer,
+): Promise<boolean> {
+  const { killed } = await withConnection(address, timeoutMs, dialer, (client) =>
+    callUnary(client, METHODS.killScripts, { functions: kind === 'function' }, { peer: address, timeoutMs }),
+  );
+  return killed;
 }
 
 /**

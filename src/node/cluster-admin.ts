@@ -39,6 +39,7 @@ import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import { NodeRegistry } from '../service/node-registry.js';
 import { mapOf } from '../service/topology.js';
+import type { ScriptKind } from '../store/scripts.js';
 import { Reports, type ReportDeps } from './reports.js';
 import type { SettingChanges } from '../service/live-settings.js';
 import { checkLimitSuffices } from './least-limit.js';
@@ -245,7 +246,11 @@ export class NodeAdmin implements ClusterAdmin {
   }
 
   findScript(digest: string): Uint8Array | undefined {
-    return this.deps.scripts.find(digest);
+    return this.deps.scripts.texts.find(digest);
+  }
+
+  killScripts(kind: ScriptKind): boolean {
+    return this.deps.scripts.engine.kill(kind);
   }
 
   scrub(): ScrubRun {

@@ -60,12 +60,12 @@ import { LogHealth } from './log-health.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 import { Overviews } from './overviews.js';
 import { KnownStarts } from './known-starts.js';
+import { PeerScripts } from './peer-scripts.js';
 import { openProcessMemory, type ProcessMemory } from './process-memory.js';
 import { beatMs, newLivenessMemory, livenessWriter } from './liveness.js';
 import { RaftPlane } from './raft-plane.js';
 import { servesUsersOnly } from './redis-node.js';
 import { RedisPorts } from './redis-ports.js';
-import { ScriptSearch } from './script-search.js';
 import { newNodeIdentity } from './own-identity.js';
 import type { Calling } from './start-line.js';
 import { ConnectionLimit } from '../security/connection-limits.js';
@@ -202,7 +202,9 @@ export class Node {
       // In raft mode every replica runs active expiry.
       if (config.ecc !== undefined || this.view?.role === 'leader') sweeper.onDue(key);
     };
-    this.scripts.findElsewhere = new ScriptSearch(config.nodeId, store, this.security.dialer).find;
+    const peerScripts = new PeerScripts(config.nodeId, store, this.security.dialer);
+    this.scripts.findElsewhere = peerScripts.find;
+    this.scripts.killElsewhere = peerScripts.kill;
     this.topology = new TopologyUpdates(() => topologyOf(config.mode, store));
     const logins = new PasswordLogins({
       logger: logger.child('logins'),
@@ -240,7 +242,7 @@ export class Node {
       control,
       redisAddress,
       sentinel: () => this.sentinelPort,
-      scripts: this.scripts.texts,
+      scripts: this.scripts,
       startCommand: calling.startCommand,
       starts: this.starts,
       restart: listener.onRestartAsked,

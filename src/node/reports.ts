@@ -3,10 +3,10 @@ import type { ControlActor } from '../actors/control/control-actor.js';
 import type { DataPlane, EccMemory, EccReport } from '../actors/data/data-plane.js';
 import type { SnapshotSending } from '../actors/control/snapshots/snapshot-transfer.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
+import type { NodeScripts } from '../redis/scripts/node-scripts.js';
 import { byClock, type NodeActivity } from '../reports/activity/node-activity.js';
 import type { ActivityWatch } from './activity-watch.js';
 import type { ClusterReport, EccNodeReport, NodeReport, SnapshotReport } from '../reports/cluster-report.js';
-import type { ScriptTexts } from '../redis/scripts/script-texts.js';
 import type { Dialer } from '../security/dialer.js';
 import { fetchMap, fetchNodeActivity, fetchNodeReport } from '../grpc/cluster-client.js';
 import { DcacheError } from '../base/errors.js';
@@ -72,7 +72,7 @@ export interface ReportDeps {
   readonly redisAddress: () => string;
   readonly sentinel: () => NodeReport['sentinel'];
   readonly lockedPorts: () => Readonly<Record<string, string>>;
-  readonly scripts: Pick<ScriptTexts, 'find'>;
+  readonly scripts: Pick<NodeScripts, 'texts' | 'engine'>;
   /** The command that restarts this node. `starts` has those of the others. */
   readonly startCommand: string;
   readonly starts: KnownStarts;

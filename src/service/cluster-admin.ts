@@ -8,6 +8,7 @@ import type { RegistryChange } from '../cluster/membership/registry.js';
 import type { User, UserChange } from '../cluster/users/users.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
+import type { ScriptKind } from '../store/scripts.js';
 import type { SettingChanges } from './live-settings.js';
 
 export interface ClusterAdmin {
@@ -56,6 +57,8 @@ export interface ClusterAdmin {
    * @param digest The script's SHA-1 in lower case.
    */
   findScript(digest: string): Uint8Array | undefined;
+  /** See `ScriptEngine.kill`. */
+  killScripts(kind: ScriptKind): boolean;
   /** Starts a scrub of this node, or speeds up the one in progress. Throws as DataPlane.scrub does. */
   scrub(): ScrubRun;
   /** Executes one step of a backup on this node. */

@@ -21,13 +21,14 @@ export function scriptsOf(watch: KeyWatch): ScriptEngine {
     begin: (...all) => SHARED.begin(...all),
     run: (script, keys) => SHARED.run(script, keys),
     runLone: (...all) => SHARED.runLone(...all),
+    kill: () => false,
     faultOf: (text) => SHARED.faultOf(text),
     changes: () => SHARED.changes(),
     get seen() {
       return SHARED.seen;
     },
     openStaged: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.openStaged(...all),
-beginLong: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.beginLong(...all),
+    beginLong: (...all) => new NodeScripts(NULL_LOGGER, watch).engine.beginLong(...all),
   };
 }
 

@@ -100,6 +100,7 @@ export const NO_ADMIN: ClusterAdmin = {
   listUsers: notAsked,
   capture: notAsked,
   findScript: () => undefined,
+  killScripts: () => false,
   scrub: () => {
     throw new Error('not part of this test');
   },

@@ -5,6 +5,7 @@ import { LIMITS } from '../../base/limits.js';
 import { COMMANDS } from '../../redis/commands/command-table.js';
 import { unsupportedReason } from '../../redis/commands/unsupported-commands.js';
 import { decodeDump, DumpError } from '../../redis/dump/dump-format.js';
+import { LIBRARY_PREFIX } from '../../redis/functions/library.js';
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { COLLECTIONS } from '../../store/collection.js';
 import { DATABASES } from '../../store/databases.js';
@@ -85,9 +86,11 @@ export class SourceCheck {
       problems.add(
         `${name.toUpperCase()} was called ${calls === 1 ? 'once' : `${calls} times`}: ${unsupportedReason(name) ?? 'dcache has no such command'}`,
       );
+    let libraryBytes = 0;
     for (const [name, { length }] of await redis.libraries())
-      if (length > LIMITS.maxScriptBytes)
-        problems.add(`the function library ${name} has more than ${presentBytes(LIMITS.maxScriptBytes)}`);
+      libraryBytes += LIBRARY_PREFIX.length + name.length + length;
+    if (libraryBytes > LIMITS.maxRegistryBytes)
+      problems.add(`the function libraries together have more than ${presentBytes(LIMITS.maxRegistryBytes)}`);
     for (const { connection, database } of await redis.keyspaces()) {
       if (database >= DATABASES && redis.topology.address.database === undefined)
         problems.add(`database ${database} has keys, and dcache has databases 0 to ${DATABASES - 1}`);

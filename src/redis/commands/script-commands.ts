@@ -6,12 +6,13 @@ import { createHash } from 'node:crypto';
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { finished } from '../../base/paced.js';
 import { mayUseChannel } from '../../links/pubsub/rights.js';
 import type { Ask } from '../../service/ask.js';
 import { nameOf } from '../../store/databases.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import type { Script } from '../../store/requests.js';
-import { KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
 import { executeScript } from '../exec/atomic-program.js';
 import { canBeAtomic } from '../exec/atomicity.js';
 import {
@@ -28,10 +29,13 @@ import {
 import { runBatched } from '../exec/command-batch.js';
 import { keysAmong } from '../exec/key-arguments.js';
 import { forEachKey } from '../exec/multi-key.js';
+import { inSharedSlices } from '../exec/pacing.js';
 import { failureReply } from '../resp/error-replies.js';
 import { errorReply, isWritten, OK, type Reply } from '../resp/replies.js';
 import { makeLists, wantedLists } from '../scripts/key-lists.js';
-import { encodeProgram, type KeyList, listedScript, type ScriptScope } from '../scripts/program.js';
+import { type KeylessOutcome, runKeylessSliced, tryRunKeyless } from '../scripts/keyless-run.js';
+import { killScripts } from '../scripts/kill-scripts.js';
+import { encodeProgram, type KeyList, listedScript, type ScriptScope, textOf } from '../scripts/program.js';
 import { messagesIn } from '../scripts/published.js';
 import { shebangFlags } from '../scripts/shebang.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
@@ -80,6 +84,9 @@ function digestOf(digest: Buffer): string {
 
 /** Fetches a script from another node. Resolves with undefined if no node has it. */
 async function findElsewhere({ node }: RedisClient, digest: string): Promise<Buffer | undefined> {
+  // It may have been loaded while the request was waiting.
+  const known = node.scripts.texts.find(digest);
+  if (known !== undefined) return known;
   if (!/^[\da-f]{40}$/.test(digest)) return undefined;
   const found = await node.scripts.findElsewhere(digest);
   if (found === undefined) return undefined;
@@ -156,15 +163,29 @@ export interface ListedCall {
   readonly readsOnly: boolean;
 }
 
-function listedCall(call: Call, text: Buffer): ListedCall {
-  const { client, keys, args, readsOnly } = call;
+function scriptToList(call: Call, text: Buffer): Script {
+  const { client, args, readsOnly } = call;
   const { mayPublish } = factsOf(text);
-  const script = {
+  return {
     program: encodeProgram({ text, args, protocol: client.protocol, mayPublish, scope: scopeOf(call) }),
     readsOnly,
   };
-  const first = keys.length === 0 ? runWithoutKeys(client.node.scripts.engine, script) : undefined;
-  return { words: listedScript(script, keys), keys: first instanceof Uint8Array ? [first] : keys, readsOnly };
+}
+
+/** @throws CommandError if a script without keys is killed, or exceeds a limit. */
+async function listedCall(call: Call, text: Buffer): Promise<ListedCall> {
+  const { client, keys, readsOnly } = call;
+  const { scripts, service } = client.node;
+  const script = scriptToList(call, text);
+  const words = listedScript(script, keys);
+  if (keys.length > 0) return { words, keys, readsOnly };
+  let first = tryRunKeyless(scripts.engine, script, service.features.stagedBatches);
+  if (first === undefined) {
+    first = await runKeylessSliced(scripts.engine, script);
+    if (!(first instanceof Uint8Array) && first.isStopped && wantedLists(first.encodedReply) === undefined)
+      throw new CommandError(textOf(first.encodedReply.subarray(1, -2)));
+  }
+  return { words, keys: first instanceof Uint8Array ? [first] : keys, readsOnly };
 }
 
 /**
@@ -178,6 +199,7 @@ export async function listedEval(
   database: number,
 ): Promise<ListedCall> {
   if (command.name.startsWith('fcall')) {
+    await client.node.functions.parsing();
     const { call, text } = functionCall(client, args, command.name.endsWith('_ro'));
     return listedCall({ ...call, database }, text);
   }
@@ -199,10 +221,15 @@ export function listedKeyBuilder(client: RedisClient, { command, args }: QueuedC
   const keys = keysAmong(command, args).filter(isStorableKey);
   const readsOnly = !command.flags.includes('write') || !mayWrite(client);
   const words = [Buffer.from(command.name), ...args];
-  return listedCall({ client, database: 0, keys, unstorable: undefined, args: words, readsOnly }, CALL_ONE_COMMAND);
+  const script = scriptToList(
+    { client, database: 0, keys, unstorable: undefined, args: words, readsOnly },
+    CALL_ONE_COMMAND,
+  );
+  return { words: listedScript(script, keys), keys, readsOnly };
 }
 
-async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array> {
+/** @param keyless The outcome of a time-sliced run without keys, if there was one. */
+async function execute(call: Call, text: Buffer, ask?: Ask, keyless?: KeylessOutcome): Promise<Uint8Array> {
   const { client, keys, args, readsOnly } = call;
   const { owners, service, scripts } = client.node;
   const scope = scopeOf(call);
@@ -214,7 +241,12 @@ async function execute(call: Call, text: Buffer, ask?: Ask): Promise<Uint8Array>
       : { text: sent, args, protocol, mayPublish };
     return { program: encodeProgram(program), readsOnly };
   };
-  const key = keys[0] ?? runWithoutKeys(scripts.engine, scriptWith(text));
+  const key = keys[0] ?? keyless ?? tryRunKeyless(scripts.engine, scriptWith(text), service.features.stagedBatches);
+  if (key === undefined) {
+    const sliced = async (askNow: Ask): Promise<Uint8Array> =>
+      execute(call, text, askNow, await runKeylessSliced(scripts.engine, scriptWith(text)));
+    return ask === undefined ? client.requests.alone(sliced) : sliced(ask);
+  }
   if (!(key instanceof Uint8Array)) return withLists(call, text, key.encodedReply, ask);
   if (!canBeAtomic(client, keys)) throw crossSlot(owners);
   const named = keys.length === 0 ? [key] : keys;
@@ -287,23 +319,6 @@ function factsOf(text: Buffer): TextFacts {
   return facts;
 }
 
-/**
- * Runs a script that declares no keys on this node until it first uses one. That key determines where the script is
- * restarted.
- */
-function runWithoutKeys(engine: ScriptEngine, script: Script): ScriptAnswer | Uint8Array {
-  const isHere = (key: Uint8Array): never => {
-    throw new KeyNeeded(key);
-  };
-  engine.begin(() => ({ type: 'get', value: null, version: 0 }), Date.now(), isHere);
-  try {
-    return engine.run(script, []);
-  } catch (error) {
-    if (error instanceof KeyNeeded) return error.key;
-    throw error;
-  }
-}
-
 function evaluate(isReadOnly: boolean) {
   return (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
     const call = callOf(client, args, isReadOnly);
@@ -360,8 +375,13 @@ function functionCall(
 
 function callFunction(isReadOnly: boolean) {
   return (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
-    const { call, text } = functionCall(client, args, isReadOnly);
-    return run(call, text);
+    const { database } = client;
+    const start = (ask?: Ask): Promise<Reply> => {
+      const { call, text } = functionCall(client, args, isReadOnly);
+      return run(call.database === database ? call : { ...call, database }, text, ask);
+    };
+    const parsing = client.node.functions.parsing();
+    return parsing === undefined ? start() : client.requests.alone((ask) => parsing.then(() => start(ask)));
   };
 }
 
@@ -378,18 +398,25 @@ function exists(client: RedisClient, digests: readonly Buffer[]): Promise<Reply>
   });
 }
 
-function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
+function load(client: RedisClient, text: Buffer): Reply | Promise<Reply> {
   const { texts, engine } = client.node.scripts;
+  const keep = (fault: string | undefined): Reply => {
+    if (fault !== undefined) throw new CommandError(fault);
+    return texts.add(text);
+  };
+  if (text.length <= LIMITS.maxOneStepScriptBytes) return keep(finished(engine.faultOf(text)));
+  // An EVALSHA that follows on the connection waits for this.
+  return client.requests.alone(async () => keep(await inSharedSlices(engine.faultOf(text))));
+}
+
+function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Reply> {
+  const { texts } = client.node.scripts;
   const subcommand = word(args, 0);
   const isAlone = args.length === 1;
   switch (subcommand) {
-    case 'load': {
+    case 'load':
       if (args.length !== 2) break;
-      const text = arg(args, 1);
-      const fault = engine.faultOf(text);
-      if (fault !== undefined) throw new CommandError(fault);
-      return texts.add(text);
-    }
+      return load(client, arg(args, 1));
     case 'show':
       if (args.length !== 2) break;
       return show(client, digestOf(arg(args, 1)));
@@ -404,8 +431,7 @@ function script(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
       return OK;
     case 'kill':
       if (!isAlone) break;
-      // One that runs for too long is stopped before anybody could ask for it.
-      throw new CommandError('NOTBUSY No scripts in execution right now.');
+      return killScripts(client, 'script');
     default:
       throw new CommandError(`ERR unknown subcommand '${arg(args, 0).toString()}'. Try SCRIPT HELP.`);
   }

@@ -1,5 +1,6 @@
 /** Runs paced work (base/paced.ts) over many event-loop iterations. */
 import { setImmediate as nextIteration } from 'node:timers/promises';
+import type { Paced } from '../../base/paced.js';
 
 const TURN_MS = 4;
 
@@ -18,5 +19,22 @@ export class Pace {
     let next = pieces.next();
     for (; next.done !== true; next = pieces.next()) await this.pause();
     return next.value;
+  }
+}
+
+let lastTurn: Promise<void> = Promise.resolve();
+
+/**
+ * Works like `Pace.through`, for work that any number of clients may start at little cost. After their first slices,
+ * all such tasks together get one slice per event-loop iteration.
+ */
+export async function inSharedSlices<Result>(work: Paced<Result>): Promise<Result> {
+  for (;;) {
+    const endMs = performance.now() + TURN_MS;
+    do {
+      const next = work.next();
+      if (next.done === true) return next.value;
+    } while (performance.now() < endMs);
+    await (lastTurn = lastTurn.then(() => nextIteration()));
   }
 }

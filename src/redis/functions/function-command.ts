@@ -1,10 +1,12 @@
 /** Implements FUNCTION. FCALL is a variant of EVAL (commands/script-commands.ts). */
 import { fromLatin1 } from '../../base/bytes.js';
 import { matchesGlob } from '../../base/glob.js';
+import { LIMITS } from '../../base/limits.js';
 import { decodeLibraries, encodeLibraries } from '../dump/dump-functions.js';
 import { DumpError } from '../dump/dump-strings.js';
 import { arg, type Command, CommandError, NO_KEYS, word } from '../exec/command.js';
 import { OK, type Reply } from '../resp/replies.js';
+import { killScripts } from '../scripts/kill-scripts.js';
 import { textOf } from '../scripts/program.js';
 import type { RedisClient } from '../server/redis-client.js';
 import type { Libraries, Library } from './library.js';
@@ -21,12 +23,18 @@ function writable({ authContext, node }: RedisClient): Libraries {
   return node.functions;
 }
 
+/** Nodes of older releases refuse to parse a longer library. */
+function maxLibraryBytes({ node }: RedisClient): number {
+  return node.service.features.stagedBatches ? LIMITS.maxRegistryBytes : LIMITS.maxOneStepScriptBytes;
+}
+
 const load: Subcommand = async (client, args) => {
   const unknown = args.slice(0, -1).find((_, i) => word(args, i) !== 'replace');
   if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${unknown.toString()}`);
   const [name = null] = await writable(client).load(
     [textOf(arg(args, args.length - 1))],
     args.length > 1 ? 'replace' : 'append',
+    maxLibraryBytes(client),
   );
   return name;
 };
@@ -36,7 +44,7 @@ const restore: Subcommand = async (client, args) => {
   if (policy !== 'append' && policy !== 'replace' && policy !== 'flush')
     throw new CommandError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   try {
-    await writable(client).load(decodeLibraries(arg(args, 0)), policy);
+    await writable(client).load(decodeLibraries(arg(args, 0)), policy, maxLibraryBytes(client));
   } catch (error) {
     throw error instanceof DumpError ? new CommandError(error.message, { cause: error }) : error;
   }
@@ -86,11 +94,6 @@ const stats: Subcommand = ({ node }) => {
   return map({ running_script: null, engines: map({ LUA: map(counts) }) });
 };
 
-/** A function that runs too long is stopped without this command. */
-const kill: Subcommand = () => {
-  throw new CommandError('NOTBUSY No scripts in execution right now.');
-};
-
 const SUBCOMMANDS = new Map<string, readonly [leastArgs: number, mostArgs: number, Subcommand]>([
   ['load', [1, Infinity, load]],
   [
@@ -109,7 +112,7 @@ const SUBCOMMANDS = new Map<string, readonly [leastArgs: number, mostArgs: numbe
   ['dump', [0, 0, ({ node }) => encodeLibraries(node.functions.all.map(({ code }) => code))]],
   ['restore', [1, 2, restore]],
   ['stats', [0, 0, stats]],
-  ['kill', [0, 0, kill]],
+  ['kill', [0, 0, (client) => killScripts(client, 'function')]],
 ]);
 
 export const FUNCTION_COMMAND: Command = {
@@ -123,7 +126,8 @@ export const FUNCTION_COMMAND: Command = {
     'LOAD [REPLACE] code | DELETE library | FLUSH [ASYNC | SYNC] | LIST [LIBRARYNAME pattern] [WITHCODE] | DUMP | RESTORE payload [APPEND | REPLACE | FLUSH] | STATS | KILL',
   summary: 'Manages the Lua function libraries of the cluster',
   isBarrier: true,
-  run(client, args) {
+  async run(client, args) {
+    await client.node.functions.parsing();
     const [least = 0, most = 0, run] = SUBCOMMANDS.get(word(args, 0)) ?? [];
     if (run !== undefined && args.length > least && args.length <= most + 1) return run(client, args.slice(1));
     const problem = run === undefined ? '' : ' or wrong number of arguments for';

@@ -3,6 +3,7 @@
  * `LIBRARY_SHEBANG` as its first line and the function's name as its first argument.
  */
 import { LIMITS } from '../../base/limits.js';
+import { finished, type Paced } from '../../base/paced.js';
 import type { RegistryEntry } from '../../cluster/membership/registry.js';
 import { Interpreter } from '../../lua/interpreter.js';
 import { Stopped } from '../../lua/machine.js';
@@ -10,6 +11,7 @@ import { CompileError } from '../../lua/syntax.js';
 import { LuaError } from '../../lua/values.js';
 import type { NodeRegistry } from '../../service/node-registry.js';
 import { CommandError } from '../exec/command.js';
+import { inSharedSlices } from '../exec/pacing.js';
 import { LIBRARY_SHEBANG } from '../scripts/shebang.js';
 import {
   type Libraries,
@@ -23,7 +25,7 @@ import { INVALID_NAME, NAME, registerFunctions } from './registration.js';
 
 /** The top level also runs at every call, within the budget of that call. */
 const LOAD_BOUNDS = { steps: LIMITS.maxScriptSteps / 2, bytes: LIMITS.maxScriptMemoryBytes / 2 };
-/** Every node loads all libraries in one event-loop iteration, so their total cost is limited too. */
+/** Every node loads all libraries, so their total cost is limited too. */
 const MOST_TOTAL_STEPS = 4 * LIMITS.maxScriptSteps;
 const INTERPRETER_STEPS = 4_000;
 
@@ -32,27 +34,33 @@ export class FunctionLibraries implements Libraries {
   private parsedFrom: NodeRegistry['entries'] | undefined;
   private libraries: readonly Library[] = [];
   private functions: ReadonlyMap<string, LibraryFunction> = new Map();
+  private pending: Promise<void> | undefined;
 
   constructor(registry: NodeRegistry) {
     this.registry = registry;
   }
 
   get all(): readonly Library[] {
-    this.refresh();
+    if (this.isOutdated) finished(this.refresh());
     return this.libraries;
   }
 
   find(name: string): LibraryFunction | undefined {
-    this.refresh();
+    if (this.isOutdated) finished(this.refresh());
     return this.functions.get(name.toLowerCase());
   }
 
-  async load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]> {
-    const added: Library[] = [];
-    for (const code of codes) {
-      added.push(parseLibrary(code));
-      checkTotalSteps(added);
-    }
+  parsing(): Promise<void> | undefined {
+    if (!this.isOutdated) return undefined;
+    return (this.pending ??= inSharedSlices(this.refresh()).finally(() => (this.pending = undefined)));
+  }
+
+  async load(
+    codes: readonly string[],
+    policy: LoadPolicy,
+    maxBytes = LIMITS.maxRegistryBytes,
+  ): Promise<readonly string[]> {
+    const added = await inSharedSlices(parseAll(codes, maxBytes));
     const names = added.map(({ name }) => name);
     await this.registry.update(() => {
       const others = this.all.filter(({ name }) => !names.includes(name));
@@ -72,14 +80,38 @@ export class FunctionLibraries implements Libraries {
     });
   }
 
-  private refresh(): void {
-    const { entries } = this.registry;
-    if (entries === this.parsedFrom) return;
-    const known = new Map(this.libraries.map((library) => [library.code, library]));
-    this.libraries = libraryCodesIn(entries).map((code) => known.get(code) ?? parseLibrary(code));
-    this.functions = indexFunctions(this.libraries);
-    this.parsedFrom = entries;
+  private get isOutdated(): boolean {
+    return this.registry.entries !== this.parsedFrom;
   }
+
+  private *refresh(): Paced<void> {
+    const known = new Map(this.libraries.map((library) => [library.code, library]));
+    while (this.isOutdated) {
+      const { entries } = this.registry;
+      const codes = libraryCodesIn(entries);
+      for (const code of codes.filter((each) => !known.has(each))) {
+        known.set(code, yield* parseLibrary(code));
+        yield;
+      }
+      // The registry may have changed during a pause.
+      if (entries !== this.registry.entries) continue;
+      this.libraries = codes.flatMap((code) => known.get(code) ?? []);
+      this.functions = indexFunctions(this.libraries);
+      this.parsedFrom = entries;
+    }
+  }
+}
+
+function* parseAll(codes: readonly string[], maxBytes: number): Paced<readonly Library[]> {
+  const libraries: Library[] = [];
+  for (const code of codes) {
+    if (code.length > maxBytes)
+      throw new CommandError(`ERR the library has ${code.length} bytes, at most ${maxBytes} are allowed`);
+    if (libraries.length > 0) yield;
+    libraries.push(yield* parseLibrary(code));
+    checkTotalSteps(libraries);
+  }
+  return libraries;
 }
 
 function checkTotalSteps(libraries: readonly Library[]): void {
@@ -105,17 +137,15 @@ function indexFunctions(libraries: readonly Library[]): ReadonlyMap<string, Libr
 }
 
 /** @throws CommandError */
-export function parseLibrary(code: string): Library {
-  if (code.length > LIMITS.maxOneStepScriptBytes)
-    throw new CommandError(
-      `ERR the library has ${code.length} bytes, at most ${LIMITS.maxOneStepScriptBytes} are allowed`,
-    );
+export function* parseLibrary(code: string): Paced<Library> {
   const name = libraryNameIn(code);
   const source = LIBRARY_SHEBANG + code.slice(code.indexOf('\n') + 1);
   const text = Buffer.from(source, 'latin1');
   const interpreter = new Interpreter();
   try {
-    const registered = [...registerFunctions(interpreter, interpreter.compile(source), LOAD_BOUNDS).values()];
+    const registered = [
+      ...registerFunctions(interpreter, yield* interpreter.compilePaced(source), LOAD_BOUNDS).values(),
+    ];
     if (registered.length === 0) throw new CommandError('ERR No functions registered');
     const loadSteps = INTERPRETER_STEPS + LOAD_BOUNDS.steps - interpreter.machine.stepsLeft;
     return {

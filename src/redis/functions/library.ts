@@ -22,10 +22,12 @@ export type LoadPolicy = 'append' | 'replace' | 'flush';
 
 export interface Libraries {
   readonly all: readonly Library[];
+  /** Parses new libraries in time slices, which `all` and `find` would do in one. Returns undefined if there are none. */
+  parsing(): Promise<void> | undefined;
   /** Finds a function by its name, in any case. */
   find(name: string): LibraryFunction | undefined;
-  /** Adds all libraries, or none. Resolves with their names. */
-  load(codes: readonly string[], policy: LoadPolicy): Promise<readonly string[]>;
+  /** Adds all libraries, or none. Resolves with their names. `maxBytes` limits each of them. */
+  load(codes: readonly string[], policy: LoadPolicy, maxBytes?: number): Promise<readonly string[]>;
   delete(name: string): Promise<void>;
 }
 

@@ -1,4 +1,5 @@
 /** Holds a node's scripting state, shared by all its Redis clients. */
+import type { ScriptKind } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { COMMANDS } from '../commands/command-table.js';
 import { SWAP_KEYS } from '../commands/swap-databases.js';
@@ -20,6 +21,8 @@ export class NodeScripts {
    * @param digest The SHA-1 in lower case.
    */
   findElsewhere: (digest: string) => Promise<Uint8Array | undefined> = () => Promise.resolve(undefined);
+  /** Stops the scripts that run on the other nodes, and resolves with whether there were any. */
+  killElsewhere: (kind: ScriptKind) => Promise<boolean> = () => Promise.resolve(false);
 
   constructor(log: ScriptLog, watch?: KeyWatch) {
     this.engine = new ScriptRunner(EXECUTED, log);

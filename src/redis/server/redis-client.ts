@@ -14,7 +14,7 @@ import type { NumberedPage } from '../../service/numbered-scan.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
 import type { Wait } from '../../service/waiting/waits.js';
 import { keyIn, nameOf } from '../../store/databases.js';
-import type { ScriptEngine } from '../../store/scripts.js';
+import type { ScriptEngine, ScriptKind } from '../../store/scripts.js';
 import type { Backups } from '../backup/backups.js';
 import type { Tunings } from '../commands/tunings.js';
 import type { CommandFacts } from '../exec/command-facts.js';
@@ -76,6 +76,8 @@ export interface RedisNode {
      * @param digest The SHA-1 in lower case.
      */
     readonly findElsewhere: (digest: string) => Promise<Uint8Array | undefined>;
+    /** Stops the scripts that run on the other nodes, and resolves with whether there were any. */
+    readonly killElsewhere: (kind: ScriptKind) => Promise<boolean>;
   };
   readonly functions: Libraries;
   readonly backups: Backups;

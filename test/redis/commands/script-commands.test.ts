@@ -4,6 +4,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { Role, User } from '../../../src/cluster/users/users.js';
+import { digestOf } from '../../../src/redis/scripts/compiled-scripts.js';
 import { Access } from '../../../src/service/access.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { isScripted } from '../../../src/store/scripts.js';
@@ -76,6 +77,66 @@ describe('a script', () => {
   test('without keys runs at once', async () => {
     expect(await client.ask('EVAL', 'return {1, ARGV[1]}', '0', 'x')).toBe('*2\r\n:1\r\n$1\r\nx\r\n');
     expect(asked).toEqual([]);
+  });
+});
+
+describe('a script that exceeds one step', () => {
+  const BUSY = 'for i = 1, 2e6 do end ';
+  const NOT_BUSY = '-NOTBUSY No scripts in execution right now.\r\n';
+  const LONG = `local n = 0 ${'n = n + 1 -- a line of a bundled library\n'.repeat(3_000)}`;
+
+  beforeEach(() => void (port.scripts.engine.clusterVersion = () => port.cache.clusterVersion));
+
+  test('runs on this node until it uses a key, and keeps its place on the connection', async () => {
+    expect(await client.ask('EVAL', `${BUSY} return 1`, '0')).toBe(':1\r\n');
+    client.send(Buffer.concat([request('EVAL', `${BUSY} redis.call('INCR', 'k')`, '0'), request('GET', 'other')]));
+    await arrived(1);
+    expect(keysAsked()).toEqual(['k']);
+  });
+
+  test.each([
+    ['SCRIPT', ['EVAL', 'while true do pcall(function() while true do end end) end', '0']],
+    ['FUNCTION', ['FCALL', 'spin', '0']],
+  ])('runs until %s KILL', async (command, words) => {
+    const other = await port.connect();
+    await other.ask(
+      'FUNCTION',
+      'LOAD',
+      "#!lua name=a\nredis.register_function('spin', function() while true do end end)",
+    );
+    client.send(request(...words));
+    await waitFor('the script is killed', async () => (await other.ask(command, 'KILL')) === '+OK\r\n');
+    expect(await client.reply()).toMatch(/^-ERR Script killed by user/);
+    expect(await other.ask(command, 'KILL')).toBe(NOT_BUSY);
+  });
+
+  test('is killed on other nodes too, but only by a user who may write every key', async () => {
+    port.scripts.killElsewhere = (kind) => Promise.resolve(kind === 'script');
+    expect([await client.ask('SCRIPT', 'KILL'), await client.ask('FUNCTION', 'KILL')]).toEqual(['+OK\r\n', NOT_BUSY]);
+    for (const rights of [
+      { role: 'read', prefixes: [] },
+      { role: 'write', prefixes: [Buffer.from('a')] },
+    ] as const) {
+      access.setUsers([{ name: 'default', passwords: [], needsNoPassword: true, ...rights }]);
+      expect(await (await port.connect()).ask('SCRIPT', 'KILL')).toMatch(/^-NOPERM/);
+    }
+  });
+
+  test('may have 1 MiB of source, and be called before its load is answered', async () => {
+    const text = `${LONG} return n`.padEnd(2 ** 20);
+    const digest = digestOf(text);
+    client.send(Buffer.concat([request('SCRIPT', 'LOAD', text), request('EVALSHA', digest, '0')]));
+    expect([await client.reply(), await client.reply()]).toEqual([`$40\r\n${digest}\r\n`, ':3000\r\n']);
+    expect(await client.ask('SCRIPT', 'LOAD', `${text} `)).toContain('at most 1048576 are allowed');
+    expect(await client.ask('EVAL', `${text} `, '0')).toContain('at most 1048576 are allowed');
+  });
+
+  test('may be a long library, from cluster version 10 on', async () => {
+    const code = `#!lua name=a\n${LONG} redis.register_function('f', function() return n end)`;
+    await client.ask('FUNCTION', 'LOAD', code);
+    expect(await client.ask('FCALL', 'f', '0')).toBe(':3000\r\n');
+    port.cache.clusterVersion = 9;
+    expect(await client.ask('FUNCTION', 'LOAD', 'REPLACE', code)).toContain('at most 65536 are allowed');
   });
 });
 

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { finished } from '../../../src/base/paced.js';
 import {
   decodeMemberCommand,
   decodeMembers,
@@ -43,7 +44,7 @@ test.each([
   ['#!lua name=a\nmath.random()', "nonexistent global variable 'math'"],
   ["#!lua name=a\nserver.register_function{function_name='f', callback=function() end, flags={'x'}}", 'unknown flag'],
 ])('%j is refused', (source, problem) => {
-  expect(() => parseLibrary(source)).toThrow(problem);
+  expect(() => finished(parseLibrary(source))).toThrow(problem);
 });
 
 test.each([{}, { persist: 'always' } as const])(

@@ -16,6 +16,16 @@ export interface FindScriptResponse {
   text?: Uint8Array | undefined;
 }
 
+export interface KillScriptsRequest {
+  /** Whether to stop the functions of FCALL instead of the scripts of EVAL. */
+  functions: boolean;
+}
+
+export interface KillScriptsResponse {
+  /** Whether any were running. */
+  killed: boolean;
+}
+
 export interface StatusRequest {
 }
 
@@ -725,6 +735,98 @@ export const FindScriptResponse: MessageFns<FindScriptResponse> = {
             }
 
             message.text = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKillScriptsRequest(): KillScriptsRequest {
+  return { functions: false };
+}
+
+export const KillScriptsRequest: MessageFns<KillScriptsRequest> = {
+  encode(message: KillScriptsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.functions !== false) {
+      writer.uint32(8).bool(message.functions);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KillScriptsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKillScriptsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.functions = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKillScriptsResponse(): KillScriptsResponse {
+  return { killed: false };
+}
+
+export const KillScriptsResponse: MessageFns<KillScriptsResponse> = {
+  encode(message: KillScriptsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.killed !== false) {
+      writer.uint32(8).bool(message.killed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KillScriptsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKillScriptsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.killed = reader.bool();
             continue;
           }
         }
@@ -6023,6 +6125,15 @@ export const ClusterDefinition = {
       requestType: FindScriptRequest as typeof FindScriptRequest,
       requestStream: false,
       responseType: FindScriptResponse as typeof FindScriptResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Stops the Lua scripts that run in time slices on the queried node. Used between nodes. */
+    killScripts: {
+      name: "KillScripts",
+      requestType: KillScriptsRequest as typeof KillScriptsRequest,
+      requestStream: false,
+      responseType: KillScriptsResponse as typeof KillScriptsResponse,
       responseStream: false,
       options: {},
     },

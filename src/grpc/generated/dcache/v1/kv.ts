@@ -419,6 +419,7 @@ export interface NewerRequest {
  *   VALUE_TOO_LARGE    INVALID_ARGUMENT     not done     no
  *   NOT_FOUND          NOT_FOUND            not done     no
  *   OVERLOADED         RESOURCE_EXHAUSTED   not done     yes
+ *   KEY_LOCKED         UNAVAILABLE          not done     yes
  *   NO_LEADER          UNAVAILABLE          not done     yes
  *   WRONG_NODE         UNAVAILABLE          not done     yes
  *   NOT_ENOUGH_NODES   UNAVAILABLE          not done     yes

@@ -1,18 +1,20 @@
 /**
- * Searches other nodes for scripts, so that a client that loads a script on one node and then connects to another
- * notices no difference. The nodes therefore need no agreed list of scripts.
+ * Finds and kills scripts on other nodes, so that it makes no difference to a client which node it asks. The nodes
+ * therefore need no agreed list of scripts.
  */
 import type { DataPlane } from '../actors/data/data-plane.js';
-import { findScript } from '../grpc/cluster-client.js';
+import { findScript, killScripts } from '../grpc/cluster-client.js';
 import type { Dialer } from '../security/dialer.js';
+import type { ScriptKind } from '../store/scripts.js';
 
 const TIMEOUT_MS = 700;
+const KILL_TIMEOUT_MS = 2_000;
 /** How long a script that no node had is remembered as missing. */
 const FORGET_MISS_MS = 1_000;
 /** The maximum number of concurrent searches. Beyond it, no node is asked. */
 const MOST_SEARCHES = 64;
 
-export class ScriptSearch {
+export class PeerScripts {
   private readonly nodeId: string;
   private readonly plane: Pick<DataPlane, 'currentView'>;
   private readonly dialer: Dialer;
@@ -40,10 +42,23 @@ export class ScriptSearch {
     return search;
   };
 
-  private async ask(digest: string): Promise<Uint8Array | undefined> {
+  /** Resolves with whether any responding node has stopped a script. */
+  readonly kill = async (kind: ScriptKind): Promise<boolean> => {
+    const outcomes = await Promise.allSettled(
+      this.addresses.map((address) => killScripts(address, kind, KILL_TIMEOUT_MS, this.dialer)),
+    );
+    return outcomes.some((outcome) => outcome.status === 'fulfilled' && outcome.value);
+  };
+
+  private get addresses(): readonly string[] {
     const members = this.plane.currentView?.members ?? [];
-    const others = members.filter(({ nodeId, clientAddress }) => nodeId !== this.nodeId && clientAddress !== '');
-    const answers = others.map(async ({ clientAddress }) => {
+    return members.flatMap(({ nodeId, clientAddress }) =>
+      nodeId === this.nodeId || clientAddress === '' ? [] : clientAddress,
+    );
+  }
+
+  private async ask(digest: string): Promise<Uint8Array | undefined> {
+    const answers = this.addresses.map(async (clientAddress) => {
       const text = await findScript(clientAddress, digest, TIMEOUT_MS, this.dialer);
       // Promise.any takes the first that has it.
       if (text === undefined) throw new Error(`${clientAddress} does not know it`);

@@ -1,0 +1,51 @@
+/**
+ * Runs a script that declares no keys on the node that was asked, until it first uses one. That key determines where the
+ * script is restarted.
+ */
+import { LIMITS } from '../../base/limits.js';
+import type { ReadKey, RemoteKeys } from '../../store/overlay/overlay-key.js';
+import type { Script } from '../../store/requests.js';
+import { type BuiltKeys, KeyNeeded, type ScriptAnswer, type ScriptEngine } from '../../store/scripts.js';
+import { inSharedSlices } from '../exec/pacing.js';
+import { isTooMuch } from './program.js';
+
+/** The script's answer, or the first key that it has used. */
+export type KeylessOutcome = ScriptAnswer | Uint8Array;
+
+const READ_NOTHING: ReadKey = () => ({ type: 'get', value: null, version: 0 });
+
+const NONE_HERE: BuiltKeys = (key) => {
+  throw new KeyNeeded(key);
+};
+
+const NO_KEYS: RemoteKeys = {
+  random: Math.random,
+  isGuessing: () => false,
+  areTogether: () => true,
+  skewOf: () => 0,
+  takersOf: () => 0,
+};
+
+/** Runs the script in one step. Returns undefined if it needs `runKeylessSliced`. */
+export function tryRunKeyless(engine: ScriptEngine, script: Script, maySlice: boolean): KeylessOutcome | undefined {
+  if (maySlice && script.program.length > LIMITS.maxTransactionBytes) return undefined;
+  engine.begin(READ_NOTHING, Date.now(), NONE_HERE);
+  try {
+    const answer = engine.run(script, []);
+    return maySlice && isTooMuch(answer.encodedReply) ? undefined : answer;
+  } catch (error) {
+    return keyOf(error);
+  }
+}
+
+export function runKeylessSliced(engine: ScriptEngine, script: Script): Promise<KeylessOutcome> {
+  const program = engine.openStaged(script, []);
+  return inSharedSlices(program.run(READ_NOTHING, Date.now(), NO_KEYS, NONE_HERE))
+    .catch(keyOf)
+    .finally(() => program.end());
+}
+
+function keyOf(error: unknown): Uint8Array {
+  if (error instanceof KeyNeeded) return error.key;
+  throw error;
+}

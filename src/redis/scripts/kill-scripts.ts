@@ -1,0 +1,18 @@
+/** Implements SCRIPT KILL and FUNCTION KILL. A running script has written nothing yet, so none is unkillable. */
+import type { ScriptKind } from '../../store/scripts.js';
+import { CommandError } from '../exec/command.js';
+import { OK, type Reply } from '../resp/replies.js';
+import type { RedisClient } from '../server/redis-client.js';
+
+export async function killScripts({ node, authContext }: RedisClient, kind: ScriptKind): Promise<Reply> {
+  // In an older cluster a script is stopped before anybody could ask for that.
+  if (node.service.features.stagedBatches) {
+    // The scripts may be those of any user.
+    authContext.may('write');
+    if ((authContext.user?.prefixes.length ?? 0) > 0)
+      throw new CommandError('NOPERM a user that is restricted to key prefixes may not kill scripts');
+    const isKilledHere = node.scripts.engine.kill(kind);
+    if ((await node.scripts.killElsewhere(kind)) || isKilledHere) return OK;
+  }
+  throw new CommandError('NOTBUSY No scripts in execution right now.');
+}
