@@ -9,20 +9,18 @@
 import { assertNever } from '../../src/base/assert.js';
 import { concatBytes, copyBytes, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { Fnv32 } from '../../src/base/fnv.js';
-import { Heap } from './heap.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { lengthRefusal, overwritten } from '../../src/store/commands/append.js';
-import { conditionHolds, expiryOf, mayEndAt, timeLeftMs } from '../../src/store/commands/write-options.js';
 import { partOf } from '../../src/store/commands/get.js';
 import { added, incremented } from '../../src/store/commands/increment.js';
 import { isUnchanged, transactionRefusal } from '../../src/store/commands/transaction.js';
+import { conditionHolds, expiryOf, mayEndAt, timeLeftMs } from '../../src/store/commands/write-options.js';
 import { ALL_DATABASES, databaseOf, DATABASES } from '../../src/store/databases.js';
 import { encodeFields, fieldsIn } from '../../src/store/hashes/fields.js';
 import { encodeAny, encodeValues, pageOf } from '../../src/store/hashes/hash-answers.js';
+import { type LoggedWrite, UPLOAD_GONE } from '../../src/store/log/logged-writes.js';
 import { encodeInteger } from '../../src/store/number-values.js';
-import { MapStoreRestore, MapStoreSnapshot, type MapRecord, type MapStoreState } from './map-store-snapshot.js';
-import { NO_CAP, type MemoryRules } from '../../src/store/reclaim/memory-cap.js';
-import { UPLOAD_GONE, type LoggedWrite } from '../../src/store/log/logged-writes.js';
+import { type MemoryRules, NO_CAP } from '../../src/store/reclaim/memory-cap.js';
 import {
   isWrite,
   type KeyReply,
@@ -35,7 +33,10 @@ import {
   type WriteRequest,
   wrongType,
 } from '../../src/store/requests.js';
+import { LoggedBatches } from '../../src/store/staged/logged-batches.js';
 import type { KvStore, StoreRestore, StoreSnapshot, StoreStats } from '../../src/store/store.js';
+import { Heap } from './heap.js';
+import { type MapRecord, MapStoreRestore, MapStoreSnapshot, type MapStoreState } from './map-store-snapshot.js';
 interface Expiry {
   readonly atMs: number;
   readonly key: string;
@@ -45,8 +46,8 @@ interface Expiry {
 type Write<Type extends WriteRequest['type']> = Extract<WriteRequest, { type: Type }>;
 
 export class MapStore implements KvStore {
-/** It stays empty, because this store stages nothing. */
-readonly batches = new LoggedBatches();
+  /** It stays empty, because this store stages nothing. */
+  readonly batches = new LoggedBatches();
   memoryRules = NO_CAP;
   clockOffsetMs = 0;
   private records = new Map<string, MapRecord>();

@@ -3,12 +3,12 @@ import { beforeEach, expect, test } from 'vitest';
 import {
   decodeResponse,
   type LockMode,
-  NO_EFFECTS,
   NO_TOKEN,
   requestWith,
   type Response,
 } from '../../../../src/actors/ecc/transactions/messages.js';
 import { fromLatin1 } from '../../../../src/base/bytes.js';
+import { NO_EFFECTS } from '../../../../src/store/log/effects.js';
 import { ALWAYS, FOREVER, type KeyRequest } from '../../../../src/store/requests.js';
 import { GET, ServedPartition, set, type Tracked } from '../partition/served-partition.js';
 
