@@ -120,6 +120,10 @@ export class MapStore implements KvStore {
         return this.delete(write);
       case 'expire':
         return this.expire(write);
+      case 'stage':
+      case 'resolve':
+      case 'step':
+        throw new Error('the map store stages no batches');
       case 'increment':
         return this.increment(write);
       case 'add':

@@ -3,24 +3,25 @@
  * client (src/client), it retries requests that are definitely not done, and always retries reads. Its observations go
  * into the history.
  */
-import { FirstCluster } from '../../src/grpc/cluster-bond.js';
 import { assert } from '../../src/base/assert.js';
 import { asDcacheError, DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
 import { featuresOf } from '../../src/compat/features.js';
+import { FirstCluster } from '../../src/grpc/cluster-bond.js';
 import type { Ask } from '../../src/service/ask.js';
-import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import { isWrite, type KvReply, type KvRequest } from '../../src/store/requests.js';
-import { isScripted } from '../../src/store/scripts.js';
+import { isLongScript, isScripted } from '../../src/store/scripts.js';
+import { STANDARD_LAYOUT } from '../../src/store/segments/layout.js';
 import type { KvResult } from '../checker/kv-model.js';
 import { asScript } from './as-script.js';
+import { maybeStaged } from './as-staged.js';
 import { trueWallMs } from './clock.js';
-import { maybeAlone, maybeScripted, rephrase, type Rephrased } from './rephrase.js';
 import type { HashWork } from './hashes.js';
 import type { SimNode } from './node.js';
+import { maybeAlone, maybeScripted, rephrase, type Rephrased } from './rephrase.js';
 import { RequestSender } from './requests.js';
 import { SimThread } from './thread.js';
-import { REFUSED_INCREMENT, toRequest, toResult, Workload, type Operation } from './workload.js';
+import { type Operation, REFUSED_INCREMENT, toRequest, toResult, Workload } from './workload.js';
 import type { World } from './world.js';
 
 const FIRST_PAUSE_MS = 20;
@@ -291,7 +292,9 @@ export class SimClient {
   }
 
   private rephrased(request: KvRequest): Rephrased {
-    return this.maybeScripted(request) ?? rephrase(request, this.words);
+    const rephrased = this.maybeScripted(request) ?? rephrase(request, this.words);
+    const stages = isLongScript(rephrased.request) && this.words.chance(1, 2);
+    return stages ? { ...rephrased, request: maybeStaged(this.world, rephrased.request) } : rephrased;
   }
 
   private maybeScripted(request: KvRequest): Rephrased | undefined {

@@ -201,6 +201,7 @@ export class RaftMode implements SimMode {
     for (const [host, { stateMachine }] of this.planes) {
       world.invariants.compareState(host, stateMachine.appliedIndex, stateMachine.store.stateHash());
       const { store } = stateMachine;
+      if (!store.batches.isEmpty) return `I52: ${host} keeps a staged batch`;
       const left = store instanceof SegmentKvStore ? leftoversIn(store.segmentStore) : undefined;
       if (left !== undefined) return `I26: ${left}`;
     }

@@ -13,6 +13,7 @@ import type { ScriptedTransaction } from '../../src/store/scripts.js';
 import { APPEND_SCRIPT, AppendHistory, type AppendTransaction, commandsOf } from '../checker/append-history.js';
 import { decodeReply } from '../support/redis-replies.js';
 import { pause } from './administrator.js';
+import { maybeStaged } from './as-staged.js';
 import type { Life } from './life.js';
 import { askLife } from './queues/queue-node.js';
 import type { World } from './world.js';
@@ -35,8 +36,8 @@ export class TransactionClients {
   }
 
   start(): void {
-    const { workload, ecc } = this.world.parameters;
-    this.lanes = Array.from({ length: ecc === undefined ? 0 : workload.transactionClients }, () => this.work());
+    const { workload, store } = this.world.parameters;
+    this.lanes = Array.from({ length: store === 'map' ? 0 : workload.transactionClients }, () => this.work());
   }
 
   async finish(): Promise<void> {
@@ -67,7 +68,9 @@ export class TransactionClients {
     const evicts = parameters.memoryRules.some(
       ({ maxBytes, policy }) => maxBytes < Infinity && policy !== 'noeviction',
     );
-    return !evicts && parameters.ecc?.loss === undefined && mode.counts()['partitions with entries undone'] === 0;
+    return (
+      !evicts && parameters.ecc?.loss === undefined && (mode.counts()['partitions with entries undone'] ?? 0) === 0
+    );
   }
 
   private async work(): Promise<void> {
@@ -78,7 +81,9 @@ export class TransactionClients {
   }
 
   private perform(transaction: AppendTransaction): Promise<boolean> {
-    return this.send(transaction, this.prng.pick(this.world.nodes).life, this.requestOf(transaction));
+    const { life } = this.prng.pick(this.world.nodes);
+    const request = this.requestOf(transaction);
+    return this.send(transaction, life, this.prng.chance(1, 3) ? maybeStaged(this.world, request) : request);
   }
 
   /** Returns whether the transaction has been acknowledged. */

@@ -1,10 +1,11 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { WritePath, type PendingWrite } from '../../../src/actors/raft-mode/write-path.js';
+import { PIECE_SIZES } from '../../../src/actors/data/piece-sizes.js';
+import { type PendingWrite, WritePath } from '../../../src/actors/raft-mode/write-path.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { decodeWriteBatch } from '../../../src/store/log/write-batch.js';
-import type { KvReply, WriteReply, WriteRequest } from '../../../src/store/requests.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
+import type { KvReply, WriteReply, WriteRequest } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
 import { headerAt } from '../../support/batch-header.js';
 import { pendingRequest } from '../../support/callers.js';
@@ -154,7 +155,7 @@ describe('a large value', () => {
   let nextIndex: number;
 
   beforeEach(() => {
-    path = new WritePath({ largeValueBytes: 10, pieceBytes: 4, maxInFlightBytes: 8 });
+    path = new WritePath({ ...PIECE_SIZES, largeValueBytes: 10, pieceBytes: 4, maxInFlightBytes: 8 });
     large = track(LARGE);
     path.add(large.write);
     nextIndex = 1;

@@ -57,6 +57,24 @@ export const BACKUP_SCENARIOS: Record<string, Scenario> = {
     });
   },
 
+  'a backup meets batches that follow each other': async (sim) => {
+    const keys = [A, B].flatMap((key) => Array.from({ length: 20 }, (_, i) => `${key}${i}`));
+    const state = { isDone: false };
+    const work = async (): Promise<void> => {
+      while (!state.isDone) await sim.stage(...keys.map((key) => `incr ${key}`));
+    };
+    const writer = work();
+    await sim.pass();
+    const values = Object.values((await backUp(sim)).values);
+    state.isDone = true;
+    await writer;
+    sim.expect(
+      'I50: a backup has whole batches',
+      values,
+      keys.map(() => values[0] ?? 'a value'),
+    );
+  },
+
   'writes arrive between two cuts': async (sim) => {
     const backup = await backUp(sim, async ({ step }) => {
       if (step !== 'cut') return;

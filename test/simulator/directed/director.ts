@@ -10,9 +10,10 @@ import { DcacheError } from '../../../src/base/errors.js';
 import { primaryOf } from '../../../src/cluster/map/cluster-map.js';
 import { partitionOfSlot, slotOf } from '../../../src/cluster/slots.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
-import { isMessage, isScripted } from '../../../src/store/scripts.js';
+import { isMessage, isScripted, type ScriptedTransaction } from '../../../src/store/scripts.js';
 import { commandsOf } from '../../checker/append-history.js';
 import { atLeader, pause } from '../administrator.js';
+import { asStaged } from '../as-staged.js';
 import { trueWallMs } from '../clock.js';
 import { EccMode } from '../ecc/ecc-mode.js';
 import type { EccSimPlane } from '../ecc/ecc-plane.js';
@@ -63,6 +64,17 @@ export function setOf(key: string, value: string): Extract<KvRequest, { readonly
   return { type: 'set', key: fromLatin1(key), value: fromLatin1(value), ...options };
 }
 
+/** Returns Redis commands as one transaction. Its keys are the words that begin with a hash tag. */
+export function programOf(lines: readonly string[]): ScriptedTransaction {
+  const commands = lines.map((line) => line.split(' '));
+  const keys = [...new Set(commands.flat().filter((word) => word.startsWith('{')))];
+  return commandsRequest(
+    keys.map(fromLatin1),
+    commands,
+    commands.every(([name]) => name === 'get'),
+  );
+}
+
 /** Keeps transaction messages from leaving their senders. */
 export interface Hold {
   /** All matching messages, including those after the release. */
@@ -103,9 +115,9 @@ export class Director {
     return pause(this.world, ms);
   }
 
-  async until(claim: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+  async until(claim: string, holds: () => boolean | Promise<boolean>, pollMs = POLL_MS): Promise<void> {
     const deadlineMs = this.world.time.nowMs + BOUND_MS;
-    for (; !(await holds()); await this.pass(POLL_MS))
+    for (; !(await holds()); await this.pass(pollMs))
       if (this.world.time.nowMs > deadlineMs) this.world.invariants.fail(claim, `not within ${BOUND_MS} ms`);
   }
 
@@ -180,12 +192,17 @@ export class Director {
   }
 
   /** Runs Redis commands as one transaction outside the history. Returns their replies, or undefined if it fails. */
-  async exec(...lines: readonly string[]): Promise<readonly unknown[] | undefined> {
-    const commands = lines.map((line) => line.split(' '));
-    const keys = [...new Set(commands.flat().filter((word) => word.startsWith('{')))];
-    const readsOnly = commands.every(([name]) => name === 'get');
-    const request = commandsRequest(keys.map(fromLatin1), commands, readsOnly);
-    const reply = await this.ask(this.primary(keys[0] ?? A), request);
+  exec(...lines: readonly string[]): Promise<readonly unknown[] | undefined> {
+    return this.repliesTo(programOf(lines));
+  }
+
+  /** Works like `exec`, as a staged batch. */
+  stage(...lines: readonly string[]): Promise<readonly unknown[] | undefined> {
+    return this.repliesTo(asStaged(programOf(lines)));
+  }
+
+  private async repliesTo(request: ScriptedTransaction): Promise<readonly unknown[] | undefined> {
+    const reply = await this.ask(this.primary(toLatin1(request.key)), request);
     return reply instanceof DcacheError ? undefined : repliesIn(reply);
   }
 

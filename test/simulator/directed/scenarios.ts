@@ -7,12 +7,14 @@ import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
+import { STAGED_SCENARIOS } from './staged-scenarios.js';
 import { VOTER_SCENARIOS } from './voter-scenarios.js';
 
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
   Object.entries({
     ...LOCK_SCENARIOS,
     ...COMMIT_SCENARIOS,
+    ...STAGED_SCENARIOS,
     ...LEASE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLICATION_SCENARIOS,

@@ -9,6 +9,7 @@ import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { SETTING_MUTATIONS } from './setting-mutations.mjs';
+import { STAGED_MUTATIONS } from './staged-mutations.mjs';
 import { VOTER_MUTATIONS } from './voter-mutations.mjs';
 
 /** @type {readonly import('./mutations.mjs').Mutation[]} */
@@ -556,6 +557,7 @@ export const ECC_MUTATIONS = [
   },
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
+  ...STAGED_MUTATIONS,
   ...BACKUP_MUTATIONS,
   ...SETTING_MUTATIONS,
   ...VOTER_MUTATIONS,

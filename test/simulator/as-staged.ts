@@ -1,0 +1,25 @@
+/** Turns programs into staged batches. The simulator's steps are tiny (piece-sizes.ts), so each takes several entries. */
+import { finished } from '../../src/base/paced.js';
+import { featuresOf } from '../../src/compat/features.js';
+import type { KvRequest } from '../../src/store/requests.js';
+import { isLongScript, isScripted, type ScriptedTransaction } from '../../src/store/scripts.js';
+import { asStagedProgram } from '../../src/store/staged/staged-program.js';
+import type { World } from './world.js';
+
+export function asStaged(request: ScriptedTransaction): ScriptedTransaction {
+  const { key, requests, script } = request;
+  const plain = isLongScript(request) ? script.program.subarray(1) : script.program;
+  const program = finished(
+    asStagedProgram(
+      requests.map((each) => each.key),
+      plain,
+    ),
+  );
+  return { ...request, key, requests: requests.slice(0, 1), script: { ...script, program } };
+}
+
+/** Works like `asStaged` if the request is a program and the cluster can stage it. */
+export function maybeStaged(world: World, request: KvRequest): KvRequest {
+  const { stagedBatches } = featuresOf(world.leader()?.life?.view?.clusterVersion);
+  return stagedBatches && world.parameters.store === 'segments' && isScripted(request) ? asStaged(request) : request;
+}
