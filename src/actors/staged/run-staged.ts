@@ -21,7 +21,7 @@ const WAITS_FACTOR = 4;
 const KEY_OVERHEAD_BYTES = 24;
 
 export interface StagedRunDeps {
-  readonly engine: ScriptEngine;
+  readonly engine: Pick<ScriptEngine, 'openStaged'>;
   readonly source: KeySource;
   readonly script: Script;
   readonly declared: readonly Uint8Array[];

@@ -49,7 +49,7 @@ const SPARSE_SHARE = 1 / 32;
 
 type UnpricedPiece = Omit<Piece, 'reservedBytes'>;
 
-/** Returns at least one piece. Each is encoded when it is taken, which is the work of one step. */
+/** Returns the pieces. Each is encoded when it is taken, which is the work of one step. */
 export function* planBatch(effects: BatchEffects, sizes: StepSizes): Paced<Iterable<PlannedPiece>> {
   const { stored, mayUseReserve } = effects;
   const ttls = new SuspendedTtls(stored);

@@ -85,8 +85,8 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I42: an older transaction takes the locks of a younger one',
     scenario: 'two transactions lock in opposite orders',
     file: 'src/actors/ecc/transactions/partition-locks.ts',
-    find: 'isOlder(message, grant)',
-    put: 'false',
+    find: '=> isOlder(message, grant)',
+    put: '=> false',
   },
   {
     name: 'waiters-in-arrival-order',
