@@ -47,8 +47,8 @@ export const LIMITS = {
   maxDeliveredElements: 200_000,
   maxDeliveredBytes: 48 * MIB,
   /**
-   * Limits the entries that one XREADGROUP or XAUTOCLAIM returns from a stream, and the entry bytes after which these
-   * commands or XCLAIM stop.
+   * Limits the entries that one XREADGROUP or XAUTOCLAIM returns from a stream below cluster version 10, and the entry
+   * bytes after which these commands or XCLAIM stop.
    */
   maxGroupReadEntries: 10_000,
   maxGroupReadBytes: 32 * MIB,

@@ -8,7 +8,7 @@ export type Paced<Result> = Generator<undefined, Result, undefined>;
 
 /** The number of items between two pauses: a millisecond or two of work, even before the code is JIT-compiled. */
 export const ITEMS_A_PIECE = 2_000;
-/** More items than a command with a non-atomic fallback processes in one step (redis/scripts/script-runner.ts). */
+/** More items than a command with a non-atomic fallback processes in one step (redis/scripts/one-step-run.ts). */
 const MANY_ITEMS = 30_000;
 
 export function* forEachPaced<Item>(items: Iterable<Item>, take: (item: Item) => unknown): Paced<void> {
@@ -42,6 +42,11 @@ export function* mapPaced<Item, Made>(items: Iterable<Item>, make: (item: Item) 
   const made: Made[] = [];
   for (const item of items) if (made.push(make(item)) % ITEMS_A_PIECE === 0) yield;
   return made;
+}
+
+/** Joins lists, so that many short ones are paced like one long one. */
+export function* chained<Item>(lists: Iterable<Iterable<Item>>): Generator<Item, void> {
+  for (const list of lists) yield* list;
 }
 
 export function* filterPaced<Item>(items: Iterable<Item>, stays: (item: Item) => boolean): Paced<Item[]> {

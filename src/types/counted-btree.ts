@@ -53,6 +53,7 @@ const BYTES_A_PIECE = 128 * 1024;
 const MOST_REUSED_PAGES = 24;
 /** The pages that are removed between two pauses. */
 const PAGES_A_PIECE = 1_000;
+const MAX_UNSAVED_PAGES = 4_096;
 
 /** One step of a descent: a page and the index of the wanted item in it. */
 interface Step {
@@ -262,6 +263,19 @@ export class CountedBTree {
   /** Writes the changed pages to the store, the root last. */
   save(): void {
     if (!this.isRootChanged) return;
+    this.savePages();
+    if (!this.isOnePage) this.maybeTruncate(this.root);
+    this.isRootChanged = false;
+    if (this.count === 0) this.store.delete(ROOT_FIELD);
+    else this.store.set(ROOT_FIELD, this.header.encode(this.root));
+  }
+
+  /** Call this between two changes. It keeps the final `save` of a very large command short. */
+  private maybeSavePages(): void {
+    if (this.changed !== undefined && this.changed.size > MAX_UNSAVED_PAGES) this.savePages();
+  }
+
+  private savePages(): void {
     this.changed?.forEach((level, number) => {
       const page = this.pages?.get(number);
       if (page === undefined) return this.store.delete(PAGE_FIELD + number);
@@ -270,11 +284,7 @@ export class CountedBTree {
       if (level > 0) this.maybeTruncate(page);
       this.store.set(PAGE_FIELD + number, level === 0 ? page.bytes : encodeBranch(page));
     });
-    if (!this.isOnePage) this.maybeTruncate(this.root);
     this.changed = undefined;
-    this.isRootChanged = false;
-    if (this.count === 0) this.store.delete(ROOT_FIELD);
-    else this.store.set(ROOT_FIELD, this.header.encode(this.root));
   }
 
   /** Cuts off the long separators of a branch, so that it stays small however much its elements have in common. */
@@ -400,6 +410,7 @@ export class CountedBTree {
 
   private insertAt(path: Step[], leaf: Step, element: Uint8Array): void {
     const { page, number, index } = leaf;
+    this.maybeSavePages();
     this.addToCounts(path, 1);
     this.allowsLarge ||= element.length > LIMITS.maxTransactionBytes;
     const isBeforeLarge = index === 0 && this.hasShortSeparators && this.isLargeLeaf(page.length, page.sizeBytes);
@@ -503,6 +514,7 @@ export class CountedBTree {
   }
 
   private discardAt(path: readonly Step[], { page, number, index }: Step, from: number, most: number): number {
+    this.maybeSavePages();
     const above = path.at(-1);
     const gone = Math.min(most, (above?.page.countAt(above.index) ?? this.count) - index);
     const isAtEnd = from === 0 || from + gone === this.count;

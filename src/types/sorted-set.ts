@@ -8,7 +8,7 @@
  *
  * Encoded scores compare bytewise as the numbers do, because a double without its sign compares like an integer.
  */
-import { bytesEqual, fromLatin1, toLatin1 } from '../base/bytes.js';
+import { bytesEqual, ByteSlab, fromLatin1, toLatin1 } from '../base/bytes.js';
 import { announced, finished, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../base/paced.js';
 import { PackedStrings } from '../base/packed-strings.js';
 import type { Field } from '../store/hashes/fields.js';
@@ -26,11 +26,14 @@ const SCORE_BYTES = 8;
 const MEMBER = 'm';
 const BYTES = new Uint8Array(SCORE_BYTES);
 const BITS = new DataView(BYTES.buffer);
+const SLAB = new ByteSlab();
 
 /** Encodes a score. Negative zero is encoded as zero. */
 export function scoreBytes(score: number): Uint8Array<ArrayBuffer> {
   encodeScore(score);
-  return BYTES.slice();
+  const bytes = SLAB.take(SCORE_BYTES);
+  bytes.set(BYTES);
+  return bytes;
 }
 
 function encodeScore(score: number): void {
@@ -139,6 +142,11 @@ export class SortedSet implements OpenCollection {
     return bytes && scoreIn(bytes);
   }
 
+  /** Announces members whose scores will be read, so that one round trip fetches them all. */
+  readAhead(members: () => readonly Uint8Array[]): void {
+    if (!this.tree.isOnePage) this.fields.readAhead?.(members().map((member) => MEMBER + toLatin1(member)));
+  }
+
   at(rank: number): ScoredMember | undefined {
     const element = this.tree.at(rank);
     return element && scoredIn(element);
@@ -223,7 +231,7 @@ export class SortedSet implements OpenCollection {
 
   /** Removes and returns the members from rank `from` up to but excluding `to`. */
   *remove(from: number, to: number): Paced<ScoredMember[]> {
-    const removed = (yield* this.tree.remove(from, to)).map(scoredIn);
+    const removed = yield* mapPaced(yield* this.tree.remove(from, to), scoredIn);
     yield* forEachPaced(removed, ({ member }) => this.unindex(member));
     return removed;
   }

@@ -31,13 +31,16 @@ export function listingAll(of: 'hash' | 'set', part: FieldPart, toReply: (fields
   };
 }
 
+/** Returns 0 for a missing key. */
+export function fieldCountOf(keyspace: Keyspace, key: Uint8Array, of: 'hash' | 'set'): number {
+  const { found, fieldCount, of: held = 'hash' } = keyspace.ask({ type: 'inspect', key });
+  if (found && (fieldCount === undefined || held !== of)) throw wrongType();
+  return fieldCount ?? 0;
+}
+
 /** Builds HLEN or SCARD. */
 export function counting(of: 'hash' | 'set'): Handler {
-  return ({ keyspace }, args) => {
-    const { found, fieldCount, of: held = 'hash' } = keyspace.ask({ type: 'inspect', key: arg(args, 0) });
-    if (found && (fieldCount === undefined || held !== of)) throw wrongType();
-    return fieldCount ?? 0;
-  };
+  return ({ keyspace }, args) => fieldCountOf(keyspace, arg(args, 0), of);
 }
 
 /** Builds LLEN, ZCARD or XLEN, which read only the root of the B-tree. */

@@ -3,6 +3,7 @@
  * outcome is replicated.
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { SCAN_END } from '../../store/hashes/buckets.js';
@@ -23,6 +24,10 @@ const REPLY_BYTES = 16;
 /** A command that runs again must make the same choices, so they come from its context. */
 export const below = ({ random }: CommandContext, count: number): number => Math.floor(random() * count);
 
+/** Limits a reply of random elements, which may repeat without end. */
+export const maxRandomBytes = ({ canBeStaged }: CommandContext): number =>
+  canBeStaged === true ? LIMITS.maxAtomicBytes : LIMITS.maxRedisKeysReplyBytes;
+
 /**
  * Works like `randomFields` with a positive count, also for a collection too large to read in one request. In that case
  * it scans from a random position: the scan order follows the hash of the names, so any stretch of it is a fair sample.
@@ -36,7 +41,7 @@ export function* distinctRandomFields(
   const { fieldCount = 0, valueBytes } = context.keyspace.ask({ type: 'inspect', key });
   if (fieldCount === 0 || valueBytes <= LIMITS.maxTransactionBytes) return yield* randomFields(context, key, of, count);
   const wanted = Math.min(count, fieldCount);
-  const picked = new Map<string, Field>();
+  const picked = new LargeMap<Field>();
   let [from, wraps] = [below(context, SCAN_END), 0];
   do {
     const limit = Math.min(Math.max(1, wanted - picked.size), LIMITS.maxScanPage);
@@ -50,7 +55,7 @@ export function* distinctRandomFields(
     from = next;
     yield;
   } while (picked.size < wanted && wraps < 2);
-  return [...picked.values()];
+  return yield* mapPaced(picked.values(), (field) => field);
 }
 
 /**
@@ -78,6 +83,7 @@ export function* randomFields(
       const fields = fieldsIn(value ?? EMPTY_BYTES);
       const field = fields[below(context, fields.length)];
       if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
+      if (context.isPauseDue === true) yield;
     }
     if (drawn.size === wanted) return [...drawn.values()];
   }
@@ -95,10 +101,8 @@ export function* pickedAmong(context: CommandContext, fields: Field[], count: nu
     if (picked.push(field) % ITEMS_A_PIECE === 0) yield;
     if (count > 0) fields.copyWithin(index, -1).pop();
     bytes += field.name.length + field.value.length + REPLY_BYTES;
-    if (bytes > LIMITS.maxRedisKeysReplyBytes) {
-      throw new CommandError(
-        `ERR the reply would exceed ${LIMITS.maxRedisKeysReplyBytes} bytes; request fewer elements`,
-      );
+    if (bytes > maxRandomBytes(context)) {
+      throw new CommandError(`ERR the reply would exceed ${maxRandomBytes(context)} bytes; request fewer elements`);
     }
   }
   return picked;

@@ -1,7 +1,7 @@
 /** Implements the set commands. A set is stored as a hash whose fields have no values. */
-import { EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
-import { filterPaced, forEachPaced, mapPaced, type Paced } from '../../base/paced.js';
+import { chained, filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { FieldCursor } from '../../store/hashes/fields.js';
 import type { AnswerTo, Keyspace } from '../../store/keyspace.js';
 import type { HashChange } from '../../store/requests.js';
@@ -23,12 +23,13 @@ import {
   toCommand,
   word,
 } from '../exec/command.js';
-import { clearDestination, type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
+import { clearDestination, type CommandContext, type Handler, mapRequests, notifyRemoval } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
-import { counting, fieldValues, listingAll } from './field-reads.js';
+import { counting, fieldCountOf, fieldValues, listingAll } from './field-reads.js';
 import { distinctRandomFields, randomFields } from './random-fields.js';
 import { scanning } from './scan-fields.js';
 
+const SLAB = new ByteSlab();
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'fast'];
 const SET = { of: 'set' } as const;
@@ -49,9 +50,18 @@ const change = (keyspace: Keyspace, key: Uint8Array, what: HashChange): AnswerTo
 const areMembers = (keyspace: Keyspace, key: Uint8Array, members: readonly Uint8Array[]): number[] =>
   fieldValues(keyspace, key, members, 'set').map((found) => (found === null ? 0 : 1));
 
-function remove(context: CommandContext, event: string, key: Uint8Array, names: readonly Uint8Array[]): void {
+function* remove(context: CommandContext, event: string, key: Uint8Array, members: readonly Uint8Array[]): Paced<void> {
+  let version = 0;
+  for (let at = 0; at < members.length; at += ITEMS_A_PIECE) {
+    if (at > 0) yield;
+    ({ version } = change(context.keyspace, key, {
+      type: 'remove',
+      names: members.slice(at, at + ITEMS_A_PIECE),
+      ...SET,
+    }));
+  }
   // Version 0 means that the set is gone.
-  notifyRemoval(context, 's', event, key, change(context.keyspace, key, { type: 'remove', names, ...SET }).version);
+  notifyRemoval(context, 's', event, key, version);
 }
 
 function* membersIn(fields: Uint8Array | null): Generator<Uint8Array> {
@@ -86,11 +96,11 @@ function* pop(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { fieldCount = 0 } = context.keyspace.ask({ type: 'inspect', key });
   const granted = count === undefined ? 1 : context.quota.grant(Math.min(count, fieldCount));
   const gone = (yield* distinctRandomFields(context, key, 'set', granted)).map(({ name }) => name);
-  if (gone.length > 0) remove(context, 'spop', key, gone);
+  if (gone.length > 0) yield* remove(context, 'spop', key, gone);
   return count === undefined ? (gone[0] ?? null) : setOf(gone);
 }
 
-const move: Handler = (context, args) => {
+const move: Handler = function* (context, args) {
   const { keyspace } = context;
   const [from, to, member] = [arg(args, 0), arg(args, 1), arg(args, 2)];
   if (!keyspace.ask({ type: 'inspect', key: from }).found) return 0;
@@ -98,7 +108,7 @@ const move: Handler = (context, args) => {
   const [[isInSource], [isInTarget]] = [areMembers(keyspace, from, [member]), areMembers(keyspace, to, [member])];
   if (isInSource === 0) return 0;
   if (from.equals(to)) return 1;
-  remove(context, 'srem', from, [member]);
+  yield* remove(context, 'srem', from, [member]);
   if (isInTarget === 1) return 1;
   change(keyspace, to, adding([member]));
   context.notify('s', 'sadd', to);
@@ -110,35 +120,64 @@ type Combine = (sets: readonly LargeMap<true>[]) => Paced<Iterable<string>>;
 
 const union: Combine = function* (sets) {
   const all = new LargeMap<true>();
-  for (const set of sets) yield* forEachPaced(set.keys(), (member) => all.set(member, true));
+  yield* forEachPaced(chained(sets.map((set) => set.keys())), (member) => all.set(member, true));
   return all.keys();
 };
-const difference: Combine = ([first = new LargeMap<true>(), ...others]) =>
-  filterPaced(first.keys(), (member) => !others.some((set) => set.has(member)));
+const difference: Combine = function* ([first = new LargeMap<true>(), ...others]) {
+  const excluded = new LargeMap<true>();
+  yield* forEachPaced(
+    chained(others.map((set) => set.keys())),
+    (member) => first.has(member) && excluded.set(member, true),
+  );
+  return yield* filterPaced(first.keys(), (member) => !excluded.has(member));
+};
 const intersection: Combine = ([first = new LargeMap<true>(), ...others]) =>
   filterPaced(first.keys(), (member) => others.every((set) => set.has(member)));
 
-function* combined(keyspace: Keyspace, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
+/** Looks up the members of the smallest set in the others, so that a large set costs no more than a small one. */
+function* intersectByLookups(context: CommandContext, keys: readonly Buffer[]): Paced<Uint8Array[]> {
+  const { keyspace } = context;
+  const sizes = yield* mapRequests(context, keys, (key) => fieldCountOf(keyspace, key, 'set'));
+  const smallest = arg(keys, sizes.indexOf(sizes.reduce((a, b) => Math.min(a, b))));
+  let members = yield* readAll(keyspace, smallest);
+  for (const key of keys.filter((each) => each !== smallest)) {
+    const common: Uint8Array[] = [];
+    for (let at = 0; at < members.length; at += ITEMS_A_PIECE) {
+      if (at > 0 || context.isPauseDue === true) yield;
+      const some = members.slice(at, at + ITEMS_A_PIECE);
+      const found = areMembers(keyspace, key, some);
+      common.push(...some.filter((_, i) => found[i] === 1));
+    }
+    members = common;
+  }
+  return members;
+}
+
+function* combined(context: CommandContext, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
+  if (combine === intersection && context.canBeStaged === true) return yield* intersectByLookups(context, keys);
+  const { keyspace } = context;
   const sets: LargeMap<true>[] = [];
   for (const key of keys) {
     const set = new LargeMap<true>();
     yield* forEachPaced(yield* readAll(keyspace, key), (member) => set.set(toLatin1(member), true));
     sets.push(set);
+    if (context.isPauseDue === true) yield;
   }
-  return yield* mapPaced(yield* combine(sets), fromLatin1);
+  return yield* mapPaced(yield* combine(sets), (member) => SLAB.fromLatin1(member));
 }
 
 const combining = (combine: Combine) =>
   function* (context: CommandContext, keys: readonly Buffer[]): Paced<Reply> {
-    return setOf(yield* combined(context.keyspace, keys, combine));
+    return setOf(yield* combined(context, keys, combine));
   };
 
 const storing = (name: string, combine: Combine): Handler =>
   function* (context, args) {
     const key = arg(args, 0);
-    const members = yield* combined(context.keyspace, args.slice(1), combine);
+    const members = yield* combined(context, args.slice(1), combine);
+    const fields = yield* mapPaced(members, (member) => ({ name: member, value: EMPTY_BYTES }));
     clearDestination(context, 's', name, key, members.length);
-    if (members.length > 0) change(context.keyspace, key, adding(members));
+    if (members.length > 0) change(context.keyspace, key, { type: 'set', fields, isDistinct: true, ...SET });
     return members.length;
   };
 
@@ -151,7 +190,7 @@ function* intersectionCount(context: CommandContext, args: readonly Buffer[]): P
     if (options.length !== 2 || word(options, 0) !== 'limit') throw syntaxError();
     limit = integerFrom(0, arg(options, 1), "LIMIT can't be negative");
   }
-  const { length: found } = yield* combined(context.keyspace, args.slice(1, 1 + count), intersection);
+  const { length: found } = yield* combined(context, args.slice(1, 1 + count), intersection);
   return limit === 0 ? found : Math.min(found, limit);
 }
 

@@ -2,11 +2,12 @@
  * Implements the commands that combine several sorted sets into one. Plain sets may be inputs too, with a score of 1
  * for each member.
  */
-import { fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { ByteSlab, toLatin1 } from '../../base/bytes.js';
+import { groupsOf } from '../../base/groups.js';
 import { LargeMap } from '../../base/large-map.js';
-import { forEachPaced, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
+import { chained, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
 import type { Keyspace } from '../../store/keyspace.js';
-import { inOrder, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
+import { inOrder, readScores, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
 import {
   arg,
   type Command,
@@ -23,12 +24,14 @@ import {
   word,
   wrongType,
 } from '../exec/command.js';
-import type { CommandContext } from '../exec/handler.js';
+import { type CommandContext, mapRequests } from '../exec/handler.js';
 import { parseDouble } from '../resp/doubles.js';
 import type { Reply } from '../resp/replies.js';
+import { fieldValues } from './field-reads.js';
 import { readAll } from './set-commands.js';
 import { membersReply, store } from './sorted-set-range-commands.js';
 
+const SLAB = new ByteSlab();
 const READ: readonly CommandFlag[] = ['readonly', 'movablekeys'];
 const WRITE: readonly CommandFlag[] = ['write', 'denyoom', 'movablekeys'];
 
@@ -51,12 +54,10 @@ const smallestFirst = (sources: readonly Scores[]): readonly Scores[] => [...sou
 
 const union: Combine = function* (sources, aggregate) {
   const all = new LargeMap<number>();
-  for (const source of smallestFirst(sources)) {
-    yield* forEachPaced(source, ([member, score]) => {
-      const known = all.get(member);
-      all.set(member, known === undefined ? orZero(score) : aggregate(known, orZero(score)));
-    });
-  }
+  yield* forEachPaced(chained(smallestFirst(sources)), ([member, score]) => {
+    const known = all.get(member);
+    all.set(member, known === undefined ? orZero(score) : aggregate(known, orZero(score)));
+  });
   return all;
 };
 
@@ -94,6 +95,8 @@ interface Question {
   readonly withScores: boolean;
 }
 
+type Sources = Omit<Question, 'withScores'>;
+
 /** Describes a command, including which options may follow its keys. */
 interface Form {
   readonly name: string;
@@ -128,22 +131,63 @@ function weightOf(bytes: Buffer): number {
   return weight;
 }
 
-function* combined(
-  keyspace: Keyspace,
+function* weightedScores(keyspace: Keyspace, key: Buffer, weight = 1): Paced<Scores> {
+  const scores = new LargeMap<number>();
+  yield* forEachPaced(yield* membersOf(keyspace, key), ({ member, score }) =>
+    scores.set(toLatin1(member), weight * score),
+  );
+  return scores;
+}
+
+function* combineWhole(
+  context: CommandContext,
   combine: Combine,
-  { keys, weights, aggregate }: Omit<Question, 'withScores'>,
-): Paced<ScoredMember[]> {
+  { keys, weights, aggregate }: Sources,
+): Paced<Scores> {
   const sources: Scores[] = [];
   for (const [i, key] of keys.entries()) {
-    const members = yield* membersOf(keyspace, key);
-    const weight = weights[i] ?? 1;
-    const scores = new LargeMap<number>();
-    yield* forEachPaced(members, ({ member, score }) => scores.set(toLatin1(member), weight * score));
-    sources.push(scores);
+    sources.push(yield* weightedScores(context.keyspace, key, weights[i]));
+    if (context.isPauseDue === true) yield;
   }
-  const scores = yield* combine(sources, aggregate);
+  return yield* combine(sources, aggregate);
+}
+
+/** Looks up the members of the smallest source in the others, so that a large source costs no more than a small one. */
+function* intersectByLookups(context: CommandContext, { keys, weights, aggregate }: Sources): Paced<Scores> {
+  const { keyspace } = context;
+  const sources = yield* mapRequests(context, keys.entries(), ([i, key]) => {
+    const { of, fieldCount = 0 } = keyspace.ask({ type: 'inspect', key });
+    const isSet = of === 'set';
+    return { key, weight: weights[i] ?? 1, isSet, size: isSet ? fieldCount : SortedSet.open(keyspace, key).count };
+  });
+  let common = new LargeMap<number>();
+  for (const [i, { key, weight, isSet }] of sources.sort((a, b) => a.size - b.size).entries()) {
+    const before = common;
+    common = new LargeMap<number>();
+    if (i === 0)
+      yield* forEachPaced(yield* weightedScores(keyspace, key, weight), ([member, score]) =>
+        common.set(member, orZero(score)),
+      );
+    for (const group of groupsOf(before, ITEMS_A_PIECE, Infinity, () => 0)) {
+      const members = group.map(([member]) => SLAB.fromLatin1(member));
+      const scores = isSet
+        ? fieldValues(keyspace, key, members, 'set').map((found) => (found === null ? undefined : 1))
+        : readScores(members, (names) => fieldValues(keyspace, key, names, 'zset'));
+      for (const [at, [member, total]] of group.entries()) {
+        const score = scores[at];
+        if (score !== undefined) common.set(member, aggregate(total, weight * score));
+      }
+      if (context.isPauseDue === true) yield;
+    }
+  }
+  return common;
+}
+
+function* combined(context: CommandContext, combine: Combine, sources: Sources): Paced<ScoredMember[]> {
+  const looksUp = combine === intersection && context.canBeStaged === true;
+  const scores = yield* looksUp ? intersectByLookups(context, sources) : combineWhole(context, combine, sources);
   return yield* sortPaced(
-    yield* mapPaced(scores, ([member, score]) => ({ member: fromLatin1(member), score })),
+    yield* mapPaced(scores, ([member, score]) => ({ member: SLAB.fromLatin1(member), score })),
     inOrder,
   );
 }
@@ -151,13 +195,13 @@ function* combined(
 const returning = (form: Form) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const question = questionIn(args, form, false);
-    return yield* membersReply(yield* combined(context.keyspace, form.combine, question), question.withScores);
+    return yield* membersReply(yield* combined(context, form.combine, question), question.withScores);
   };
 
 const storing = (form: Form) =>
   function* (context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
     const question = questionIn(args.slice(1), form, true);
-    return yield* store(context, form.name, arg(args, 0), yield* combined(context.keyspace, form.combine, question));
+    return yield* store(context, form.name, arg(args, 0), yield* combined(context, form.combine, question));
   };
 
 function* intersectionCount(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
@@ -168,7 +212,7 @@ function* intersectionCount(context: CommandContext, args: readonly Buffer[]): P
   if (options.length > 0 && (options.length !== 2 || word(options, 0) !== 'limit')) throw syntaxError();
   const limit = options.length === 0 ? 0 : integerFrom(0, arg(options, 1), "LIMIT can't be negative");
   const keys = args.slice(1, 1 + count);
-  const { length } = yield* combined(context.keyspace, intersection, { keys, weights: [], aggregate: Math.max });
+  const { length } = yield* combined(context, intersection, { keys, weights: [], aggregate: Math.max });
   return limit === 0 ? length : Math.min(length, limit);
 }
 

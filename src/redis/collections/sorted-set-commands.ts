@@ -1,6 +1,6 @@
 /** Implements the sorted-set commands for single members and for the members at either end. */
-import { LIMITS } from '../../base/limits.js';
-import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { LargeMap } from '../../base/large-map.js';
+import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { membersIn, readScores, type ScoredMember, SortedSet } from '../../types/sorted-set.js';
@@ -27,7 +27,7 @@ import { doubleText, parseDouble } from '../resp/doubles.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
 import { countingElements, fieldValues } from './field-reads.js';
-import { below } from './random-fields.js';
+import { below, maxRandomBytes } from './random-fields.js';
 import { scanning } from './scan-fields.js';
 
 const READ: readonly CommandFlag[] = ['readonly', 'fast'];
@@ -39,10 +39,9 @@ export const scoreReply = (value: number | undefined): Reply =>
 /** Pairs a member with its score, for replies that use pairs if the client supports them. */
 export const scoredPair = ({ member, score }: ScoredMember): readonly [Reply, Reply] => [member, scoreReply(score)];
 
-export const scoredReply = (members: readonly ScoredMember[]): Reply => ({
-  type: 'pairs',
-  entries: members.map(scoredPair),
-});
+function* scoredReply(members: readonly ScoredMember[]): Paced<Reply> {
+  return { type: 'pairs', entries: yield* mapPaced(members, scoredPair) };
+}
 
 const scoresOf = (keyspace: Keyspace, args: readonly Buffer[]): Reply[] =>
   readScores(args.slice(1), (names) => fieldValues(keyspace, arg(args, 0), names, 'zset')).map(scoreReply);
@@ -103,6 +102,7 @@ export function* addAll(
   options: ReadonlySet<string>,
 ): Paced<Reply> {
   const set = SortedSet.open(context.keyspace, key);
+  set.readAhead(() => members.map(({ member }) => member));
   const increments = options.has('incr');
   let [added, changed, seen] = [0, 0, 0];
   let lastScore: number | undefined;
@@ -131,6 +131,7 @@ export function* addAll(
 function* remove(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const set = SortedSet.open(context.keyspace, arg(args, 0));
   const before = set.count;
+  set.readAhead(() => args.slice(1));
   yield* forEachPaced(args.slice(1), (member) => {
     const score = set.scoreOf(member);
     if (score !== undefined) set.removeOne({ member, score });
@@ -173,7 +174,7 @@ const pop = (end: ScoreEnd): Handler =>
     if (args.length > 2) throw syntaxError();
     const count = args.length < 2 ? undefined : positive(arg(args, 1));
     const taken = yield* popFrom(context, arg(args, 0), end, count ?? 1);
-    return count === undefined ? taken.flatMap(scoredPair) : scoredReply(taken);
+    return count === undefined ? taken.flatMap(scoredPair) : yield* scoredReply(taken);
   };
 
 /** Pops from the first non-empty sorted set. Returns undefined if all are empty. */
@@ -205,7 +206,7 @@ export function* popFromAnySortedSet(context: CommandContext, args: readonly Buf
   const count = options.length === 1 ? 1 : integerFrom(1, arg(options, 2), 'count should be greater than 0');
   const popped = yield* popFirstScored(context, args.slice(1, 1 + places), end, count);
   if (popped === undefined) return { type: 'no-array' };
-  return [popped.name, popped.taken.map(({ member, score }) => [member, scoreReply(score)])];
+  return [popped.name, yield* mapPaced(popped.taken, scoredPair)];
 }
 
 function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
@@ -215,17 +216,18 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   const { count, withValues } = query;
   const found =
     count < 0 ? yield* withRepeats(context, set, -count) : yield* membersAt(set, places(context, set.count, count));
-  return withValues ? scoredReply(found) : found.map(({ member }) => member);
+  return withValues ? yield* scoredReply(found) : found.map(({ member }) => member);
 }
 
 /** Picks `count` distinct ranks with Floyd's algorithm. */
-function places(context: CommandContext, of: number, count: number): Iterable<number> {
-  const chosen = new Set<number>();
+function* places(context: CommandContext, of: number, count: number): Iterable<number> {
+  const chosen = new LargeMap<true>();
   for (let last = Math.max(0, of - count); last < of; last++) {
-    const place = below(context, last + 1);
-    chosen.add(chosen.has(place) ? last : place);
+    const drawn = below(context, last + 1);
+    const place = chosen.has(`${drawn}`) ? last : drawn;
+    chosen.set(`${place}`, true);
+    yield place;
   }
-  return chosen;
 }
 
 function* membersAt(set: SortedSet, chosen: Iterable<number>): Paced<ScoredMember[]> {
@@ -248,8 +250,8 @@ function* withRepeats(context: CommandContext, set: SortedSet, count: number): P
     if (one === undefined) break;
     if (members.push(one) % ITEMS_A_PIECE === 0) yield;
     bytes += one.member.length + REPLY_BYTES;
-    if (bytes > LIMITS.maxRedisKeysReplyBytes) {
-      throw new CommandError(`ERR the members exceed ${LIMITS.maxRedisKeysReplyBytes} bytes; request fewer`);
+    if (bytes > maxRandomBytes(context)) {
+      throw new CommandError(`ERR the members exceed ${maxRandomBytes(context)} bytes; request fewer`);
     }
   }
   return members;

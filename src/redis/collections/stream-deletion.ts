@@ -1,5 +1,5 @@
 /** Implements XDELEX and XACKDEL, which delete stream entries with regard to the consumer groups that refer to them. */
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { Stream } from '../../types/stream.js';
 import {
   arg,
@@ -18,10 +18,10 @@ import { readId } from './stream-id.js';
 const [NOT_FOUND, DELETED, STILL_REFERENCED] = [-1, 1, 2];
 const POLICIES = ['keepref', 'delref', 'acked'] as const;
 
-function optionsIn(
+function* optionsIn(
   args: readonly Buffer[],
   from: number,
-): { readonly policy: (typeof POLICIES)[number]; readonly ids: readonly bigint[] } {
+): Paced<{ readonly policy: (typeof POLICIES)[number]; readonly ids: readonly bigint[] }> {
   let policy: (typeof POLICIES)[number] | undefined;
   let ids: readonly Buffer[] | undefined;
   for (let i = from; i < args.length; i++) {
@@ -34,12 +34,12 @@ function optionsIn(
       throw syntaxError();
   }
   if (ids === undefined) throw new CommandError('ERR IDS option is required');
-  return { policy: policy ?? 'keepref', ids: ids.map((id) => readId(id)) };
+  return { policy: policy ?? 'keepref', ids: yield* mapPaced(ids, (id) => readId(id)) };
 }
 
 /** @param acknowledging The group in which an entry must be pending, and is acknowledged first. */
 function* deleteEntries(context: CommandContext, args: readonly Buffer[], acknowledging?: Buffer): Paced<Reply> {
-  const { policy, ids } = optionsIn(args, acknowledging === undefined ? 1 : 2);
+  const { policy, ids } = yield* optionsIn(args, acknowledging === undefined ? 1 : 2);
   const stream = Stream.open(context.keyspace, arg(args, 0), context);
   const own = acknowledging && stream.group(acknowledging);
   if (!stream.isThere || (acknowledging !== undefined && own === undefined)) return ids.map(() => NOT_FOUND);

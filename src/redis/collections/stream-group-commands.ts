@@ -1,6 +1,6 @@
 /** Implements the consumer-group commands, except for reading (stream-read.ts). */
 import { LIMITS } from '../../base/limits.js';
-import type { Paced } from '../../base/paced.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import { type Entry, entryBytes, Stream } from '../../types/stream.js';
 import type { Group } from '../../types/stream-group.js';
@@ -23,7 +23,7 @@ import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { OK, type Reply } from '../resp/replies.js';
 import { entryReply } from './stream-commands.js';
 import { readId, readRange } from './stream-id.js';
-import { consumerOf } from './stream-read.js';
+import { consumerOf, maxGroupEntries } from './stream-read.js';
 
 const WRITE: readonly CommandFlag[] = ['write', 'fast'];
 const NO_ARRAY: Reply = { type: 'no-array' };
@@ -78,7 +78,7 @@ function* pending(context: CommandContext, args: readonly Buffer[]): Paced<Reply
   const [from, to] = range;
   const deliveredByMs = leastIdleMs > 0 ? nowMs - leastIdleMs : Infinity;
   const found = yield* group.findPending({ from, to, count, consumer, deliveredByMs });
-  return found.map(({ id, consumer: { name }, deliveredMs, deliveries }) => {
+  return yield* mapPaced(found, ({ id, consumer: { name }, deliveredMs, deliveries }) => {
     return [idText(id), name, Math.max(0, nowMs - deliveredMs), deliveries];
   });
 }
@@ -101,10 +101,10 @@ interface ClaimOptions {
 }
 
 /** @param args The arguments after min-idle-time. */
-function claimOptionsIn(args: readonly Buffer[], nowMs: number): ClaimOptions {
+function* claimOptionsIn(args: readonly Buffer[], nowMs: number): Paced<ClaimOptions> {
   const isOption = (text: Buffer): boolean => !/^\d/.test(text.toString('latin1'));
   const first = args.findIndex(isOption);
-  const ids = args.slice(0, first < 0 ? undefined : first).map((id) => readId(id));
+  const ids = yield* mapPaced(args.slice(0, first < 0 ? undefined : first), (id) => readId(id));
   let options: ClaimOptions = {
     ids,
     deliveredMs: nowMs,
@@ -135,7 +135,7 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
     integerFrom(-Number.MAX_SAFE_INTEGER, arg(args, 3), 'Invalid min-idle-time argument for XCLAIM'),
   );
   const { nowMs } = context;
-  const options = claimOptionsIn(args.slice(4), nowMs);
+  const options = yield* claimOptionsIn(args.slice(4), nowMs);
   const { stream, group } = openGroup(arg(args, 0), arg(args, 1), context);
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
@@ -143,7 +143,8 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   const claimed: Entry[] = [];
   const granted = context.quota.grant(options.ids.length);
   let bytes = 0;
-  for (const id of options.ids) {
+  for (const [i, id] of options.ids.entries()) {
+    if ((i + 1) % ITEMS_A_PIECE === 0) yield;
     if (claimed.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const old = group.pendingOf(id);
     const entry = stream.find(id);
@@ -161,7 +162,7 @@ function* claim(context: CommandContext, args: readonly Buffer[]): Paced<Reply> 
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
   stream.save();
-  return claimed.map((entry) => (options.isShort ? idText(entry.id) : entryReply(entry)));
+  return yield* mapPaced(claimed, (entry) => (options.isShort ? idText(entry.id) : entryReply(entry)));
 }
 
 function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
@@ -183,13 +184,14 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
   const { nowMs } = context;
   const consumer = consumerOf(context, stream, group, arg(args, 2));
   consumer.seenMs = nowMs;
-  const granted = context.quota.grant(Math.min(count, group.pendingCount, LIMITS.maxGroupReadEntries));
+  const granted = context.quota.grant(Math.min(count, group.pendingCount, maxGroupEntries(context)));
   const claimed: Entry[] = [];
   const deleted: bigint[] = [];
   let attempts = LOOKED_AT * granted;
   let bytes = 0;
   let [next] = yield* group.findPending({ from, count: 1 });
   while (next !== undefined && attempts-- > 0) {
+    if (attempts % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) yield;
     if (claimed.length + deleted.length === granted || bytes >= LIMITS.maxGroupReadBytes) break;
     const { id, deliveredMs, deliveries } = next;
     const entry = stream.find(id);
@@ -207,8 +209,8 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
   if (claimed.length > 0) consumer.activeMs = nowMs;
   group.save();
   stream.save();
-  const entries = claimed.map((entry) => (isShort ? idText(entry.id) : entryReply(entry)));
-  return [idText(next?.id ?? 0n), entries, deleted.map(idText)];
+  const entries = yield* mapPaced(claimed, (entry) => (isShort ? idText(entry.id) : entryReply(entry)));
+  return [idText(next?.id ?? 0n), entries, yield* mapPaced(deleted, idText)];
 }
 
 function idOrLast(text: Buffer, { lastId }: Stream): bigint {

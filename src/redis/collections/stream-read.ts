@@ -1,6 +1,6 @@
 /** Implements XREAD and XREADGROUP, which read new stream entries and may block. */
 import { LIMITS } from '../../base/limits.js';
-import { mapPaced, type Paced } from '../../base/paced.js';
+import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
 import { valuesIn } from '../../store/hashes/hash-answers.js';
 import { isStorableKey } from '../../store/request-checks.js';
@@ -145,6 +145,11 @@ export function consumerOf(context: CommandContext, { key }: Stream, { consumers
   return consumers.findOrCreate(name, context.nowMs);
 }
 
+/** Limits the entries that one command delivers to a consumer from one stream. */
+export function maxGroupEntries({ canBeStaged }: CommandContext): number {
+  return canBeStaged === true ? LIMITS.maxAtomicItems : LIMITS.maxGroupReadEntries;
+}
+
 interface ReadStream {
   readonly stream: Stream;
   readonly group: Group;
@@ -173,7 +178,7 @@ function* readOfGroup(context: CommandContext, args: readonly Buffer[]): Paced<R
   const consumerName = reading.group?.[1] ?? Buffer.alloc(0);
   const all = openAll(reading, context);
   const found: (readonly [Buffer, Reply])[] = [];
-  const count = Math.min(reading.count, LIMITS.maxGroupReadEntries);
+  const count = Math.min(reading.count, maxGroupEntries(context));
   const maxBytes = LIMITS.maxGroupReadBytes / reading.keys.length;
   for (const [i, key] of reading.keys.entries()) {
     const opened = all.get(key.toString('latin1'));
@@ -217,11 +222,12 @@ function* deliverNew(
   const first = stream.rankOf(group.lastId + 1n);
   const entries = yield* stream.entriesAt(first, quota.grant(Math.min(count, stream.length - first)), maxBytes);
   const firstId = stream.firstId();
-  for (const { id } of entries) {
+  for (const [i, { id }] of entries.entries()) {
+    if ((i + 1) % ITEMS_A_PIECE === 0) yield;
     countRead(stream, group, id, firstId);
     if (!isSettled) yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: 1 });
   }
-  return entries.map(entryReply);
+  return yield* mapPaced(entries, entryReply);
 }
 
 /**
@@ -248,6 +254,7 @@ function* repeat(
   for (const one of yield* group.findPending({ from: after + 1n, count: granted, consumer })) {
     const entry = stream.find(one.id);
     replies.push(entry === undefined ? [idText(one.id), { type: 'no-array' }] : entryReply(entry));
+    if (replies.length % ITEMS_A_PIECE === 0) yield;
     if (entry === undefined) continue;
     yield* group.deliver({ ...one, deliveredMs: nowMs, deliveries: one.deliveries + 1 });
     bytes += entryBytes(entry);

@@ -1,8 +1,9 @@
 /** Implements RENAME, RENAMENX, COPY and MOVE. */
+import { mapPaced, type Paced } from '../../base/paced.js';
 import { NOT_YET } from '../../compat/old-request-emulation.js';
 import type { Collection } from '../../store/collection.js';
 import { databaseOf, keyIn, nameOf } from '../../store/databases.js';
-import { fieldsIn } from '../../store/hashes/fields.js';
+import { eachFieldIn } from '../../store/hashes/fields.js';
 import { anyIn } from '../../store/hashes/hash-answers.js';
 import { ALWAYS, type KeyRequest, type Lifetime } from '../../store/requests.js';
 import { executeAtomically } from '../exec/atomic-program.js';
@@ -79,10 +80,10 @@ function copy(args: readonly Buffer[]): Transfer {
 }
 
 /** Performs the transfer on the node that owns both keys. */
-function transferKey(
+function* transferKey(
   context: Pick<CommandContext, 'keyspace' | 'notify'>,
   { from, to, moves, replaces, events, toReply }: Transfer,
-): Reply {
+): Paced<Reply> {
   const source = context.keyspace.ask({ type: 'inspect', key: from });
   if (!source.found) return toReply('missing');
   if (from.equals(to)) return toReply(replaces ? 'done' : 'occupied');
@@ -93,7 +94,8 @@ function transferKey(
   } else {
     const { value } = context.keyspace.ask({ type: 'get', key: from, hash: { type: 'any' } });
     if (value === null) return toReply('missing');
-    for (const request of writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs))) context.keyspace.ask(request);
+    for (const request of yield* writesOf(to, anyIn(value), lifetimeUntil(source.expiresAtMs)))
+      context.keyspace.ask(request);
     if (moves) context.keyspace.ask({ type: 'delete', key: from, condition: ALWAYS });
   }
   // Redis deletes the target first, so it counts as new.
@@ -104,8 +106,8 @@ function transferKey(
 }
 
 /** Renames a key if it exists, without the events of RENAME. */
-export function moveSilently({ keyspace }: CommandContext, from: Buffer, to: Buffer): void {
-  transferKey(
+export function* moveSilently({ keyspace }: CommandContext, from: Buffer, to: Buffer): Paced<void> {
+  yield* transferKey(
     { keyspace, notify: () => undefined },
     { from, to, moves: true, replaces: true, events: 'rename', toReply: () => OK },
   );
@@ -117,11 +119,15 @@ interface Copied {
   readonly value: Uint8Array;
 }
 
-function writesOf(key: Uint8Array, { of, value }: Copied, lifetime: Lifetime): readonly KeyRequest[] {
+function* writesOf(key: Uint8Array, { of, value }: Copied, lifetime: Lifetime): Paced<readonly KeyRequest[]> {
   if (of === undefined) return [{ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false }];
   return [
     { type: 'delete', key, condition: ALWAYS },
-    { type: 'change-hash', key, change: { type: 'set', fields: fieldsIn(value), of } },
+    {
+      type: 'change-hash',
+      key,
+      change: { type: 'set', fields: yield* mapPaced(eachFieldIn(value), (field) => field), isDistinct: true, of },
+    },
     ...(lifetime.type === 'forever' ? [] : [{ type: 'expire', key, lifetime } as const]),
   ];
 }

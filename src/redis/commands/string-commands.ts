@@ -2,6 +2,7 @@
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { forEachPaced, type Paced } from '../../base/paced.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { isForNoNumber } from '../../store/commands/increment.js';
 import type { Keyspace, RequestOfType } from '../../store/keyspace.js';
@@ -26,7 +27,7 @@ import {
   wrongType,
 } from '../exec/command.js';
 import type { RequestSender } from '../exec/direct-command.js';
-import type { CommandContext, Handler } from '../exec/handler.js';
+import { type CommandContext, type Handler, mapRequests } from '../exec/handler.js';
 import { runMultiKey } from '../exec/multi-key-command.js';
 import { forEachKey } from '../exec/multi-key.js';
 import { runHandler } from '../exec/run-command.js';
@@ -143,8 +144,10 @@ const strlen: Handler = ({ keyspace }, args) => {
   return valueBytes;
 };
 
-const getMany: Handler = ({ keyspace }, keys) =>
-  keys.map((key) => unlessWrongType(() => keyspace.ask({ type: 'get', key }).value));
+const getMany: Handler = (context, keys) => {
+  const read = (key: Buffer): Reply => unlessWrongType(() => context.keyspace.ask({ type: 'get', key }).value);
+  return context.isStaged === true ? mapRequests(context, keys, read) : keys.map(read);
+};
 
 /** Reads a string. Returns null if the key does not exist or holds a collection. */
 async function stringOf(sender: RequestSender, key: Buffer): Promise<ReturnType<typeof valueOf>> {
@@ -172,22 +175,30 @@ function getEach(sender: RequestSender, keys: readonly Buffer[]): Promise<Reply>
   return forEachKey(keys, getOne, releaseRedisReply);
 }
 
-function setsOf(command: string, args: readonly Buffer[]): Extract<KeyRequest, { type: 'set' }>[] {
+function checkPairs(command: string, args: readonly Buffer[]): void {
   if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
   // A bad key refuses the whole command, before any other is set.
   for (let i = 0; i < args.length; i += 2) checkKey(arg(args, i));
+}
+
+function setsOf(command: string, args: readonly Buffer[]): Extract<KeyRequest, { type: 'set' }>[] {
+  checkPairs(command, args);
   return Array.from({ length: args.length / 2 }, (_, i) => plainSet(arg(args, 2 * i), arg(args, 2 * i + 1)));
 }
 
-function setAllWhereMissing(context: CommandContext, args: readonly Buffer[]): Reply {
-  const sets = setsOf('msetnx', args);
+function* setAllWhereMissing({ keyspace, notify }: CommandContext, args: readonly Buffer[]): Paced<Reply> {
+  checkPairs('msetnx', args);
   let found = 0;
-  for (const { key } of sets) if (context.keyspace.ask({ type: 'inspect', key }).found) found++;
+  yield* forEachPaced(
+    args.keys(),
+    (i) => i % 2 === 0 && keyspace.ask({ type: 'inspect', key: arg(args, i) }).found && found++,
+  );
   if (found > 0) return 0;
-  for (const request of sets) {
-    context.keyspace.ask(request);
-    context.notify('$', 'set', request.key);
-  }
+  yield* forEachPaced(args.keys(), (i) => {
+    if (i % 2 !== 0) return;
+    keyspace.ask(plainSet(arg(args, i), arg(args, i + 1)));
+    notify('$', 'set', arg(args, i));
+  });
   return 1;
 }
 

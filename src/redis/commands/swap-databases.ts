@@ -42,8 +42,9 @@ export const SWAP_KEYS: Command = toCommand('generic', {
   since: '4.0.0',
   usage: 'first second spare',
   summary: 'Exchanges the values and TTLs of two keys',
-  handler(context, args) {
-    for (const [from, to] of movesOf([arg(args, 0), arg(args, 1), arg(args, 2)])) moveSilently(context, from, to);
+  *handler(context, args) {
+    for (const [from, to] of movesOf([arg(args, 0), arg(args, 1), arg(args, 2)]))
+      yield* moveSilently(context, from, to);
     return OK;
   },
 });

@@ -1,7 +1,7 @@
 /** Divides a command that repeats its last arguments into commands with the same combined effect and reply. */
 import { checkKey } from '../../store/request-checks.js';
 import { isList, type Reply } from '../resp/replies.js';
-import { arg, type Command, type RepeatedElements } from './command.js';
+import { arg, type Command, type RepeatedElements, smallNumberIn, word } from './command.js';
 
 /** The size of a chunk: a few milliseconds of work. */
 const CHUNK_WORDS = 1_000;
@@ -13,6 +13,8 @@ export interface Chunking {
   readonly width: number;
   /** All elements are checked before the first chunk runs. */
   readonly check?: RepeatedElements['check'];
+  /** Whether the last leading argument is the number of elements. */
+  readonly isCounted?: true;
   readonly reply: RepeatedElements['reply'] | 'list';
 }
 
@@ -36,20 +38,35 @@ const BY_NAME: ReadonlyMap<string, Chunking> = new Map([
   ['rpushx', PUSHES],
 ]);
 
+/** Handles the commands that end with `FIELDS numfields field ...`, and reply for each field. */
+function countedFields({ usage }: Command, args: readonly Buffer[]): Chunking | undefined {
+  if (!usage.endsWith('FIELDS numfields field [field ...]')) return undefined;
+  const start = 2 + args.findIndex((each, i) => i > 0 && each.length === 'fields'.length && word(args, i) === 'fields');
+  const isValid = start > 2 && start <= args.length && smallNumberIn(arg(args, start - 1)) === args.length - start;
+  return isValid ? { start, width: 1, isCounted: true, reply: 'list' } : undefined;
+}
+
 /**
  * Returns undefined if the command runs whole.
  * @throws CommandError if the arguments before the elements are invalid.
  */
-export function chunkingOf({ name, elements }: Command, args: readonly Buffer[]): Chunking | undefined {
+export function chunkingOf(command: Command, args: readonly Buffer[]): Chunking | undefined {
+  const { name, elements } = command;
   if (args.length <= CHUNK_WORDS && args.reduce((sum, { length }) => sum + length, 0) <= CHUNK_BYTES) return undefined;
-  const chunking = elements === undefined ? BY_NAME.get(name) : { ...elements, start: elements.start(args) };
+  const chunking =
+    elements === undefined
+      ? (BY_NAME.get(name) ?? countedFields(command, args))
+      : { ...elements, start: elements.start(args) };
   // The handler reports an incomplete element.
   return chunking && args.length > chunking.start && (args.length - chunking.start) % chunking.width === 0
     ? chunking
     : undefined;
 }
 
-export function* chunksOf(args: readonly Buffer[], { start, width }: Chunking): Generator<readonly Buffer[], void> {
+export function* chunksOf(
+  args: readonly Buffer[],
+  { start, width, isCounted }: Chunking,
+): Generator<readonly Buffer[], void> {
   for (let at = start; at < args.length;) {
     const chunk = args.slice(0, start);
     for (let bytes = 0; at < args.length && chunk.length < start + CHUNK_WORDS && bytes < CHUNK_BYTES;) {
@@ -58,6 +75,7 @@ export function* chunksOf(args: readonly Buffer[], { start, width }: Chunking): 
         bytes += arg(args, at).length;
       }
     }
+    if (isCounted) chunk[start - 1] = Buffer.from(`${(chunk.length - start) / width}`);
     yield chunk;
   }
 }

@@ -62,6 +62,7 @@ export interface ExecutorDeps {
   readonly overlay: TransactionOverlay;
   readonly quota: DeliveryQuota;
   readonly indexesGroups: boolean;
+  readonly canBeStaged: boolean;
   readonly declared: DeclaredKeys;
   /** Set for a script that may also use undeclared keys. */
   readonly scope: WiderScope | undefined;
@@ -107,6 +108,10 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
     this.indexesGroups = deps.indexesGroups;
     this.overlay = deps.overlay;
     this.events = deps.events;
+  }
+
+  get canBeStaged(): boolean {
+    return this.deps.canBeStaged;
   }
 
   get allowsCompactTrees(): boolean {

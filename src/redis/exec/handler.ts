@@ -2,7 +2,7 @@
  * Defines a command as one function from a context and arguments to a reply. The same function serves a lone command,
  * EXEC and `redis.call` (docs/internals/architecture.md).
  */
-import { finished, type Paced } from '../../base/paced.js';
+import { finished, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { ALWAYS, type EventClass } from '../../store/requests.js';
 import type { StreamWriter } from '../../types/stream.js';
@@ -18,6 +18,8 @@ export interface CommandContext extends StreamWriter {
   readonly quota: Pick<DeliveryQuota, 'grant'>;
   /** Whether the command is part of a staged program, where the limits of one step do not apply. */
   readonly isStaged?: boolean;
+  /** Whether the command runs on an overlay in a cluster that stages it if it is large. */
+  readonly canBeStaged?: boolean;
   /** Whether the requests since the last pause have handled so much that the handler should pause. */
   readonly isPauseDue?: boolean;
   /**
@@ -43,6 +45,17 @@ export function isPaced(result: Reply | Paced<Reply>): result is Paced<Reply> {
 /** Runs a handler's result to the end without pausing. */
 export function replyOf(result: Reply | Paced<Reply>): Reply {
   return isPaced(result) ? finished(result) : result;
+}
+
+/** Works like `mapPaced`, for requests whose values may be large. */
+export function* mapRequests<Item, Made>(
+  context: CommandContext,
+  items: Iterable<Item>,
+  make: (item: Item) => Made,
+): Paced<Made[]> {
+  const made: Made[] = [];
+  for (const item of items) if (made.push(make(item)) % ITEMS_A_PIECE === 0 || context.isPauseDue === true) yield;
+  return made;
 }
 
 /** Returns the context for a handler that runs away from its keys. It has no delivery limit and emits no events. */

@@ -1,5 +1,5 @@
 /** Converts the replies of commands to Lua values in both protocol versions, by Redis's rules. */
-import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
+import { chained, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { LuaTable, type Value } from '../../lua/values.js';
 import { doubleText } from '../resp/doubles.js';
 import { isList, type Protocol, type Reply } from '../resp/replies.js';
@@ -105,9 +105,9 @@ class PacedConversion {
       case 'set':
         return yield* this.table('set', reply.items);
       case 'pairs':
-        return yield* this.table('array', own === 2 ? flattened(reply.entries) : reply.entries);
+        return yield* this.table('array', own === 2 ? chained(reply.entries) : reply.entries);
       case 'map':
-        return yield* this.table('map', own === 2 && reply.isNested ? reply.entries : flattened(reply.entries));
+        return yield* this.table('map', own === 2 && reply.isNested ? reply.entries : chained(reply.entries));
       default:
         return luaValue(reply, own);
     }
@@ -130,8 +130,4 @@ class PacedConversion {
     }
     return isArray ? table : LuaTable.of({ [of]: table });
   }
-}
-
-function* flattened(entries: readonly (readonly Reply[])[]): Generator<Reply, void> {
-  for (const entry of entries) yield* entry;
 }

@@ -73,6 +73,7 @@ export class ProgramRun {
       overlay: this.overlay,
       quota: this.quota,
       indexesGroups: this.features.consumerIndexes,
+      canBeStaged: this.features.stagedBatches,
       declared,
       scope: undefined,
       isReadOnly: readsOnly,
@@ -97,6 +98,7 @@ export class ProgramRun {
       overlay: this.overlay,
       quota: this.quota,
       indexesGroups: this.features.consumerIndexes,
+      canBeStaged: this.features.stagedBatches,
       declared,
       scope: scope && {
         database: scope.database,

@@ -1,7 +1,8 @@
 /** Implements BITFIELD, which treats a string as big-endian integers of any width at any bit offset. */
 import { LIMITS } from '../../base/limits.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { arg, CommandError, int64, smallNumberIn, syntaxError, word } from '../exec/command.js';
-import type { CommandContext } from '../exec/handler.js';
+import { type CommandContext, mapRequests } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
 import { lengthOf, readRange } from './string-access.js';
@@ -36,7 +37,7 @@ export function checkWritable(offset: number): void {
   if (offset >= bits) throw new CommandError(`ERR bit offset is out of range: a string has at most ${bits} bits`);
 }
 
-function operationsIn(args: readonly Buffer[]): readonly Operation[] {
+function* operationsIn(args: readonly Buffer[]): Paced<readonly Operation[]> {
   const operations: Operation[] = [];
   let overflow: Operation['overflow'] = 'wrap';
   for (let at = 1; at < args.length;) {
@@ -56,6 +57,7 @@ function operationsIn(args: readonly Buffer[]): readonly Operation[] {
       throw new CommandError('ERR Invalid bitfield type. Use i1 to i64, or u1 to u63');
     const offset = bitOffset(arg(args, at++), width);
     operations.push({ type, isSigned, width, offset, overflow, operand: type === 'get' ? 0n : int64(arg(args, at++)) });
+    if (operations.length % ITEMS_A_PIECE === 0) yield;
   }
   return operations;
 }
@@ -77,9 +79,10 @@ function resultOf(operation: Operation, old: bigint): bigint | undefined {
   return isSigned ? -bound : 0n;
 }
 
-export function bitfield({ keyspace, notify }: CommandContext, args: readonly Buffer[], isReadOnly = false): Reply {
+export function* bitfield(context: CommandContext, args: readonly Buffer[], isReadOnly = false): Paced<Reply> {
+  const { keyspace, notify } = context;
   const key = arg(args, 0);
-  const operations = operationsIn(args);
+  const operations = yield* operationsIn(args);
   let lastBit = -1;
   for (const { type, offset, width } of operations) if (type !== 'get') lastBit = Math.max(lastBit, offset + width - 1);
   if (isReadOnly && lastBit >= 0) throw new CommandError('ERR BITFIELD_RO only supports the GET subcommand');
@@ -88,7 +91,7 @@ export function bitfield({ keyspace, notify }: CommandContext, args: readonly Bu
   const grows = lastBit >= 8 * (lengthOf(keyspace, key) ?? 0);
   if (grows) keyspace.ask({ type: 'overwrite', key, offset: lastBit >>> 3, value: new Uint8Array(1) });
   let hasChanged = false;
-  const replies = operations.map((operation) => {
+  const replies = yield* mapRequests(context, operations, (operation) => {
     const { type, offset, width } = operation;
     const first = offset >>> 3;
     const bytes = new Uint8Array(((offset & 7) + width + 7) >>> 3);

@@ -16,13 +16,15 @@ import {
   toCommand,
   word,
 } from '../exec/command.js';
-import { clearDestination, type CommandContext, type Handler } from '../exec/handler.js';
+import { clearDestination, type CommandContext, type Handler, mapRequests } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
 import { bitfield, bitOffset, checkWritable } from './bitfield.js';
 import { lengthOf, readRange, writeString } from './string-access.js';
 
 /** The bytes that a command processes between two pauses. */
 const PIECE_BYTES = 512 * 1024;
+/** A source of BITOP costs as much as this many of its bytes. */
+const SOURCE_BYTES = 64;
 
 const getBit: Handler = ({ keyspace }, args) => {
   const offset = bitOffset(arg(args, 1));
@@ -152,7 +154,11 @@ function* bitOperation(context: CommandContext, args: readonly Buffer[]): Paced<
   if (operator === undefined) throw syntaxError();
   if (operator === 'not' && args.length > 3)
     throw new CommandError('ERR BITOP NOT must be called with a single source key.');
-  const sources = args.slice(2).map((key) => keyspace.ask({ type: 'get', key }).value ?? EMPTY_BYTES);
+  const sources = yield* mapRequests(
+    context,
+    args.slice(2),
+    (key) => keyspace.ask({ type: 'get', key }).value ?? EMPTY_BYTES,
+  );
   const lengths = sources.map(({ length }) => length);
   const result = new Uint8Array(lengths.reduce((a, b) => Math.max(a, b)));
   if (result.length === 0) {
@@ -170,7 +176,7 @@ function* bitOperation(context: CommandContext, args: readonly Buffer[]): Paced<
     for (let at = 0; at < source.length; at += PIECE_BYTES) {
       const piece = source.subarray(at, at + PIECE_BYTES);
       combineInto(result.subarray(at), piece, operator);
-      for (sincePause += piece.length; sincePause >= PIECE_BYTES; sincePause = 0) yield;
+      for (sincePause += piece.length + SOURCE_BYTES; sincePause >= PIECE_BYTES; sincePause = 0) yield;
     }
   }
   writeString(keyspace, destination, result, FOREVER);

@@ -1,5 +1,4 @@
 /** Gives a list, sorted set or stream (types/) its fields in an overlay, and undoes the changes that it does not save. */
-import { fromLatin1 } from '../../base/bytes.js';
 import type { CollectionFields } from '../keyspace.js';
 import type { KnownField, OverlayFields } from './overlay-fields.js';
 import type { OverlayKey, RemoteKeys } from './overlay-key.js';
@@ -39,7 +38,7 @@ export class OverlayCollection implements CollectionFields {
   }
 
   get readAhead(): CollectionFields['readAhead'] {
-    return this.host.remote && ((names) => this.fields.readAhead(names.map(fromLatin1)));
+    return this.host.remote && this.fields.stored && ((names) => this.fields.readTextsAhead(names));
   }
 
   get(name: string): Uint8Array | undefined {

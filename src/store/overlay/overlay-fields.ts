@@ -3,7 +3,7 @@
  * ones. A field is written once however often it changes, and other fields are never read.
  */
 import { assert } from '../../base/assert.js';
-import { ByteSlab, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.js';
+import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
@@ -107,6 +107,12 @@ export class OverlayFields implements ChangedFields {
   readAhead(names: readonly Uint8Array[]): void {
     if (names.length > 1 && this.stored !== undefined && this.stored.reader === undefined)
       this.read(names.filter((name) => !this.known.has(toLatin1(name))));
+  }
+
+  /** Works like `readAhead`, for names in Latin-1. */
+  readTextsAhead(texts: readonly string[]): void {
+    if (texts.length > 1 && this.stored !== undefined && this.stored.reader === undefined)
+      this.read(texts.filter((text) => !this.known.has(text)).map((text) => SLAB.fromLatin1(text)));
   }
 
   /** Answers a field query as the store would (hashes/hash-answers.ts). */
@@ -286,7 +292,7 @@ export class OverlayFields implements ChangedFields {
   fieldOf(text: string, bytes?: Uint8Array): KnownField {
     let field = this.known.get(text);
     if (field !== undefined) return field;
-    const name = bytes ?? fromLatin1(text);
+    const name = bytes ?? SLAB.fromLatin1(text);
     const found = this.stored === undefined ? null : this.stored.reader?.field(name);
     // A query finds out why a bucket is not readable, and has it rebuilt.
     if (found === undefined) [field] = this.read([name]);

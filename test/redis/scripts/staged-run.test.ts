@@ -144,6 +144,17 @@ describe('a command with very many arguments', () => {
     expect(cache.last?.writes).toEqual([]);
   });
 
+  test('replies for each of its counted fields', () => {
+    const [, reply] = new StagedCache().list(
+      ['k'],
+      [
+        ['HSET', 'k', ...PAIRS],
+        ['HEXPIRE', 'k', 9, 'NX', 'FIELDS', 5_001, ...MANY, 0],
+      ],
+    );
+    expect(reply).toBe(`*5001\r\n${':1\r\n'.repeat(5_000)}:0\r\n`);
+  });
+
   test('asks for all fields although the first ones have not been fetched', () => {
     const cache = new StagedCache();
     cache.list(['k'], [['SADD', 'k', 'x']]);
@@ -188,4 +199,36 @@ test('a script pauses before a command whose keys can be fetched', () => {
   };
   cache.script("pcall(function() if redis.call('EXISTS', 'a', '', 'b') == 1 then end end)");
   expect(trace).toEqual(['prefetch a', 'prefetch b', 'pause', 'read', 'read']);
+});
+
+test('an intersection reads no more of a large source than the members of the smallest', () => {
+  const cache = new StagedCache();
+  const keys = ['set', 'zset', 'few'];
+  cache.list(keys, [
+    ['SADD', 'set', ...MANY],
+    ['ZADD', 'zset', ...PAIRS],
+    ['SADD', 'few', 7, 'x'],
+  ]);
+  expect(
+    cache.limit({ maxBytes: 2_000 }).list(keys, [
+      ['SINTER', 'set', 'few'],
+      ['ZINTER', 3, ...keys, 'WITHSCORES'],
+    ]),
+  ).toEqual(['*1\r\n$1\r\n7\r\n', '*2\r\n$1\r\n7\r\n$1\r\n9\r\n']);
+});
+
+test('a tree stays intact if one command changes more pages than are kept unsaved', () => {
+  const cache = new StagedCache();
+  const member = (id: string): string => id.padEnd(700, 'x');
+  cache.list(
+    ['a', 'b'],
+    [
+      ['ZADD', 'a', ...MANY.flatMap((id) => [id, member(id)])],
+      ['ZUNIONSTORE', 'b', 1, 'a'],
+    ],
+  );
+  expect(cache.list(['b'], [['ZREMRANGEBYRANK', 'b', 1, -2]])).toEqual([':4998\r\n']);
+  expect(cache.script("return table.concat(redis.call('ZRANGE', 'b', 0, -1))")).toBe(
+    `$1400\r\n${member('0')}${member('4999')}\r\n`,
+  );
 });
