@@ -92,7 +92,7 @@ export class Match {
           const captured = this.capture(Number(kind) - 1);
           if (typeof captured !== 'string') return undefined;
           this.machine.step(captured.length / 64);
-          if (!text.startsWith(captured, at)) return undefined;
+          if (text.slice(at, at + captured.length) !== captured) return undefined;
           [at, p] = [at + captured.length, p + 2];
           continue;
         }
@@ -225,7 +225,19 @@ const CLASSES: Readonly<Record<string, RegExp>> = {
   p: /[!-/:-@[-`{-~]/,
 };
 
+/** The results of `testClass` by class name and byte. A regular expression would be too slow for a long string. */
+const CLASS_TABLES: (readonly boolean[])[] = [];
+
 function isOfClass(code: number, name: string): boolean {
+  const table = (CLASS_TABLES[name.charCodeAt(0) || 0] ??= tableOf(name));
+  return table[code] === true;
+}
+
+function tableOf(name: string): readonly boolean[] {
+  return Array.from({ length: 256 }, (_, code) => testClass(code, name));
+}
+
+function testClass(code: number, name: string): boolean {
   const kind = name.toLowerCase();
   const isNegated = kind !== name;
   if (kind === 'c') return (code < 32 || code === 127) !== isNegated;

@@ -2,7 +2,7 @@
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
 import { chained, filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
-import { FieldCursor } from '../../store/hashes/fields.js';
+import { fieldBytes, FieldCursor } from '../../store/hashes/fields.js';
 import type { AnswerTo, Keyspace } from '../../store/keyspace.js';
 import type { HashChange } from '../../store/requests.js';
 import {
@@ -176,8 +176,10 @@ const storing = (name: string, combine: Combine): Handler =>
     const key = arg(args, 0);
     const members = yield* combined(context, args.slice(1), combine);
     const fields = yield* mapPaced(members, (member) => ({ name: member, value: EMPTY_BYTES }));
+    let distinctBytes = 0;
+    yield* forEachPaced(fields, (field) => (distinctBytes += fieldBytes(field)));
     clearDestination(context, 's', name, key, members.length);
-    if (members.length > 0) change(context.keyspace, key, { type: 'set', fields, isDistinct: true, ...SET });
+    if (members.length > 0) change(context.keyspace, key, { type: 'set', fields, distinctBytes, ...SET });
     return members.length;
   };
 

@@ -126,7 +126,12 @@ function* writesOf(key: Uint8Array, { of, value }: Copied, lifetime: Lifetime): 
     {
       type: 'change-hash',
       key,
-      change: { type: 'set', fields: yield* mapPaced(eachFieldIn(value), (field) => field), isDistinct: true, of },
+      change: {
+        type: 'set',
+        fields: yield* mapPaced(eachFieldIn(value), (field) => field),
+        distinctBytes: value.length,
+        of,
+      },
     },
     ...(lifetime.type === 'forever' ? [] : [{ type: 'expire', key, lifetime } as const]),
   ];

@@ -368,7 +368,8 @@ function fieldsHandled(overlay: TransactionOverlay, request: KeyRequest, reply: 
 }
 
 function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {
-  if (request.type === 'change-hash') return requestBytes(request);
+  if (request.type === 'change-hash')
+    return (request.change.type === 'set' && request.change.distinctBytes) || requestBytes(request);
   if (reply.type === 'append') return reply.valueBytes;
   if (request.type === 'overwrite' && reply.type === 'overwrite')
     return overlay.costOfRange(request.key, request.value.length, true);

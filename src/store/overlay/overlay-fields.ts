@@ -210,12 +210,11 @@ export class OverlayFields implements ChangedFields {
    * Fills a new collection. Most large ones are written without being read, so they are not indexed yet.
    * @param fields Their names must be distinct.
    */
-  adopt(fields: readonly Field[]): this {
+  adopt(fields: readonly Field[], bytes: number): this {
     this.listed = fields;
     this.isIndexed = false;
     this.fieldCount = this.changeCount = this.changedCount = this.addedCount = fields.length;
-    for (const field of fields) this.valueBytes += fieldBytes(field);
-    this.changedBytes = this.valueBytes;
+    this.valueBytes = this.changedBytes = bytes;
     return this;
   }
 

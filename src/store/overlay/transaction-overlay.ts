@@ -310,9 +310,9 @@ export class TransactionOverlay implements CollectionHost {
     const fields = key.fields ?? new OverlayFields(of);
     this.index(fields);
     if (fields.stored !== undefined) fields.readAhead(namesOf(change));
-    const isAdopted = key.content === undefined && change.type === 'set' && change.isDistinct === true;
+    const isAdopted = key.content === undefined && change.type === 'set' && change.distinctBytes !== undefined;
     const result = isAdopted
-      ? { count: fields.adopt(change.fields).fieldCount, value: null }
+      ? { count: fields.adopt(change.fields, change.distinctBytes).fieldCount, value: null }
       : applyChange(fields, change);
     fields.opened = undefined;
     this.onSaved(key, fields);
@@ -331,7 +331,7 @@ export class TransactionOverlay implements CollectionHost {
     } else if (stored !== undefined) {
       from.checkSize();
       if (fields.isSlowToList) this.listener?.prepare(fields.listAll());
-      fields = new OverlayFields(of).adopt(finished(fields.listAll()));
+      fields = new OverlayFields(of).adopt(finished(fields.listAll()), fields.valueBytes);
     }
     // The decoded form writes to the old key.
     fields.opened = undefined;
