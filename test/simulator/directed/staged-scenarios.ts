@@ -187,6 +187,14 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
     sim.expect('I50: a batch keeps its locks', await generation, 2);
   },
 
+  'home dies while one partition has all its pieces and another has none': async (sim) => {
+    sim.hold(['stage'], { to: C });
+    void sim.stage(`set ${A} 1`, `set ${B} 1`, `set ${C} 1`);
+    await sim.pass();
+    await sim.failOver(A);
+    sim.expect('I52: an undecided batch is dropped', await sim.exec(`exists ${A} ${B} ${C}`), [0]);
+  },
+
   'a step needs segments of a dead primary': async (sim) => {
     await sim.exec(`hset ${B} old 1`);
     await sim.fill(B);

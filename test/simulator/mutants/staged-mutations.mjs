@@ -45,7 +45,7 @@ export const STAGED_MUTATIONS = [
   {
     name: 'prepared-batch-ignores-abort',
     breaks: 'I52: a participant follows the decision of home',
-    scenario: 'home crashes at every entry of a batch',
+    scenario: 'home dies while one partition has all its pieces and another has none',
     file: 'src/actors/ecc/transactions/participant.ts',
     find: "grant.batch.staged.resolve(type === 'commit');",
     put: 'grant.batch.staged.resolve(true);',
