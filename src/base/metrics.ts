@@ -321,6 +321,13 @@ export const METRICS = {
     labels: ['kind'],
     values: ['read', 'write'],
   },
+  stagedEntries: {
+    type: 'counter',
+    name: 'dcache_staged_entries_total',
+    help: 'Log entries with which this node, as a primary or the leader, has staged or applied large requests.',
+    labels: ['phase'],
+    values: ['stage', 'apply'],
+  },
   transactionAborts: {
     type: 'counter',
     name: 'dcache_cross_partition_aborts_total',

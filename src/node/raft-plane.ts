@@ -67,6 +67,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     this.kvStore = store;
     const stateMachine = new StateMachine(store);
     this.router = new Router({
+      metrics,
       defersBatches: (nowMs) => this.captures.gate.defersBatches(nowMs),
       stateMachine,
       forwarder: this.forwarder,

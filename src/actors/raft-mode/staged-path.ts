@@ -5,6 +5,7 @@
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
+import type { Metrics } from '../../base/metrics.js';
 import { forEachPaced, ITEMS_A_PIECE } from '../../base/paced.js';
 import type { LoggedWrite } from '../../store/log/logged-writes.js';
 import { noScripts, type ScriptEngine } from '../../store/scripts.js';
@@ -38,6 +39,7 @@ export interface StagedPathDeps {
   readonly sizes: StepSizes;
   readonly watch: KeyWatch | undefined;
   readonly logger: Logger;
+  readonly metrics: Metrics;
   leads(): boolean;
   /** Returns this leader's term once it has applied all entries of earlier ones, and otherwise 0. */
   term(): number;
@@ -184,6 +186,7 @@ export class StagedPath {
     const batch = (holder.batch = `${term}.${++this.lastBatch}`);
     for (const piece of pieces) {
       requireDone(await this.log([{ type: 'stage', batch, piece }]));
+      this.deps.metrics.counter('stagedEntries', { phase: 'stage' }).add();
       await this.validate(running);
     }
     pending.mayHaveApplied = true;
@@ -218,6 +221,7 @@ export class StagedPath {
       if (typeof outcome === 'string') await this.sleep(RETRY_MS);
       else if (outcome?.type === 'rejected')
         deps.logger.error({ reason: outcome.message }, 'a key of a staged batch was dropped');
+      else if (piece !== undefined) deps.metrics.counter('stagedEntries', { phase: 'apply' }).add();
       // Pieces are not compressed, because their dictionary could be dropped before they are applied.
       repacks = piece === undefined || deps.term() !== term ? [] : deps.repack(decodePiece(piece).keys);
     }

@@ -96,6 +96,7 @@ export class BatchWrites {
       batch.staged.add(primary.notes.all.get(name)?.bytes ?? planned.bytes, planned.isLast);
       primary.setNote(batchNoteName(grant.id), batch.headNote(intent));
     });
+    partition.transactions.metrics.counter('stagedEntries', { phase: 'stage' }).add();
     if (planned.isLast && planned.mayUseReserve) steps.onConsumerWrite(planned.growthBytes);
     // The client is answered before the steps are applied, so tracking clients must drop their copies now.
     if (service.news.isWanted) for (const each of keys) service.news.onChanged(each);
@@ -171,6 +172,7 @@ export class BatchWrites {
       primary.setNote(batchNoteName(grant.id), staged.pieces.size > 0 ? batch.headNote(intent) : undefined);
     };
     this.onLogged(applying, this.log(writes, nowMs, recordPosition, upload?.run));
+    if (staged.state === 'committed') partition.transactions.metrics.counter('stagedEntries', { phase: 'apply' }).add();
     service.news.onCommitted(primary.commitIndex);
     applying.maxWrites = applying.step === undefined ? Infinity : 2 * count;
     if (primary.store.owesCleaning) service.change(() => primary.store.catchUp(CLEANING_BYTES));
