@@ -12,6 +12,8 @@ export const LIMITS = {
   maxKeyBytes: 64 * KIB,
   /** The maximum value length. A value may be empty. */
   maxValueBytes: 64 * MIB,
+  /** From cluster version 10 on, patches may extend a string to this length. It is then accessed only in ranges. */
+  maxStringBytes: 512 * MIB,
   /**
    * Limits the keys and values that one transaction names and, separately, the values that it writes and returns. A
    * transaction is one log entry.

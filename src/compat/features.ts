@@ -91,6 +91,8 @@ export const FEATURE_VERSIONS = {
   workers: 9,
   /** Large programs run as staged batches (docs/internals/staged-batches.md). */
   stagedBatches: 10,
+  /** Patches may extend a string beyond `LIMITS.maxValueBytes` (store/segments/extents.ts). */
+  longStrings: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

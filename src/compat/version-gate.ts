@@ -38,7 +38,8 @@ export class VersionGate {
   /** Returns whether the request must go through `divert`, and updates `isOpen`. */
   isTooNew(request: KvRequest): boolean {
     const features = this.deps.features();
-    this.isOpen = features.largeElements;
+    this.isOpen = features.longStrings;
+    if (!features.longStrings && needsLongString(request)) return true;
     if (!features.largeElements && isOversized(request)) return true;
     return missingFeature(request, features) !== undefined || (!features.extendedRequests && isOfVersion2(request));
   }
@@ -56,6 +57,12 @@ export class VersionGate {
     ask: Ask,
   ): void {
     const missing = missingFeature(request, this.deps.features());
+    if (missing === undefined && needsLongString(request)) {
+      const needed = `release ${releaseOf(FEATURE_VERSIONS.longStrings)} on all nodes`;
+      return caller.onFailure(
+        new DcacheError('VALUE_TOO_LARGE', `a string of more than ${LIMITS.maxValueBytes} bytes needs ${needed}`),
+      );
+    }
     if (missing === undefined && isOversized(request)) {
       const told = `the request has ${requestBytes(request)} bytes, at most ${LIMITS.maxTransactionBytes} are allowed`;
       return caller.onFailure(
@@ -121,4 +128,9 @@ function withoutHashes(request: KvRequest): KvRequest | undefined {
   if (request.type !== 'scan') return undefined;
   const { withHashes: _none, ...known } = request;
   return known;
+}
+
+function needsLongString(request: KvRequest): boolean {
+  if (request.type === 'transaction') return request.requests.some(needsLongString);
+  return request.type === 'overwrite' && request.offset + request.value.length > LIMITS.maxValueBytes;
 }

@@ -15,11 +15,19 @@ export function checkKey(key: Uint8Array): void {
 }
 
 /** Throws VALUE_TOO_LARGE if the size exceeds the value limit. */
-export function checkValueBytes(bytes: number): void {
-  if (bytes <= LIMITS.maxValueBytes) return;
+export function checkValueBytes(bytes: number, maxBytes: number = LIMITS.maxValueBytes): void {
+  if (bytes <= maxBytes) return;
   throw new DcacheError(
     'VALUE_TOO_LARGE',
-    `the value has ${bytes} bytes, at most ${LIMITS.maxValueBytes} are allowed; split it over several keys`,
+    `the value has ${bytes} bytes, at most ${maxBytes} are allowed; split it over several keys`,
+  );
+}
+
+/** Returns the error for a read of more than `LIMITS.maxValueBytes` of a long string (segments/extents.ts). */
+export function tooLongToRead(bytes: number): DcacheError {
+  return new DcacheError(
+    'VALUE_TOO_LARGE',
+    `${bytes} bytes of a string cannot be read at once, at most ${LIMITS.maxValueBytes}: read it in parts with GETRANGE`,
   );
 }
 

@@ -324,6 +324,7 @@ export async function scanAll(partitions: number, request: ScanRequest, ask: Ask
   for (;;) {
     const limit = request.limit - entries.length;
     const reply = await ask({ ...request, partition, cursor, limit });
+    if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     if (reply.type !== 'scan') throw new DcacheError('INTERNAL', `a scan was answered by ${reply.type}`);
     for (const entry of reply.entries) entries.push(entry);
     cursor = reply.cursor;

@@ -6,6 +6,7 @@
 import { presentLine, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
+import { LIMITS } from '../../base/limits.js';
 import type { DcacheClient } from '../../client/client.js';
 import { requestsOf, setHash } from '../../client/hashes.js';
 import { endOf } from '../../redis/exec/command.js';
@@ -16,6 +17,7 @@ import { shownName } from '../../store/databases.js';
 import { type Field, hasExpiry } from '../../store/hashes/fields.js';
 import { ALWAYS, FOREVER, type Lifetime } from '../../store/requests.js';
 import { Retries } from '../retries.js';
+import { writeLongString } from './long-strings.js';
 import type { KvRecord } from './record.js';
 
 /** An import fails when no write has succeeded for this many request timeouts. */
@@ -52,9 +54,7 @@ export class RecordWriter {
     if (endsAtMs <= nowMs || fields?.length === 0) return false;
     const lifetime = this.lifetimeOf(record);
     await this.retries.run<unknown>(() =>
-      fields === undefined
-        ? this.ask({ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false })
-        : this.writeCollection(key, of, fields, lifetime),
+      fields === undefined ? this.writeString(key, value, lifetime) : this.writeCollection(key, of, fields, lifetime),
     );
     return true;
   }
@@ -66,6 +66,11 @@ export class RecordWriter {
   private lifetimeOf({ endsAtMs, ttlMs = this.ttlMs }: KvRecord): Lifetime {
     if (endsAtMs !== undefined) return { type: 'until', atMs: endOf(BigInt(Math.floor(endsAtMs))) };
     return ttlMs === undefined ? FOREVER : { type: 'ttl', ttlMs };
+  }
+
+  private writeString(key: Buffer, value: Buffer, lifetime: Lifetime): Promise<unknown> {
+    if (value.length > LIMITS.maxValueBytes) return writeLongString(this.ask, key, value, lifetime);
+    return this.ask({ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false });
   }
 
   /** A collection that is evicted between two steps keeps only its later fields, so it is checked, and deleted then. */

@@ -8,6 +8,8 @@ import type { DumpedValue } from '../../redis/dump/dump-format.js';
 import { type RdbKey, RdbReader } from '../../redis/dump/read-rdb.js';
 import { ALL_DATABASES, DATABASES, keyIn } from '../../store/databases.js';
 import { type Field, fieldBytes, hasExpiry } from '../../store/hashes/fields.js';
+import { STANDARD_LAYOUT } from '../../store/segments/layout.js';
+import { longestPatchedKey } from '../../store/segments/patches.js';
 import { type Connection, withClient } from '../base-command.js';
 import { Replayer } from '../migrate/replayer.js';
 import type { MapExpiry } from '../migrate/rewrite-expiry.js';
@@ -127,7 +129,7 @@ function recordOf(entry: RdbKey, features: Features, options: LoadOptions): KvRe
   if (value === 'array') return void leftOut.add('type', name, 'dcache has no arrays');
   if (typeof value === 'string') return void leftOut.addTolerated('type', name, `it has the module type ${value}`);
   const key = asBuffer(keyIn(database, name));
-  const problem = name.length === 0 ? 'the key is empty' : exceededLimit(key, value);
+  const problem = name.length === 0 ? 'the key is empty' : exceededLimit(key, value, features);
   if (problem !== undefined) return void leftOut.addRefused(name, problem);
   if (entry.hasModuleMetadata) leftOut.add('metadata', name, "a module's metadata is dropped");
 
@@ -153,11 +155,13 @@ function mapFields(fields: readonly Field[], mapExpiry: MapExpiry): readonly Fie
   );
 }
 
-function exceededLimit(key: Buffer, value: DumpedValue): string | undefined {
+function exceededLimit(key: Buffer, value: DumpedValue, { longStrings }: Features): string | undefined {
   const above = (what: string, bytes: number, most: number): string | undefined =>
     bytes > most ? `${what} has ${bytes} bytes, at most ${most} are allowed` : undefined;
   if (key.length > LIMITS.maxKeyBytes) return above('the key', key.length, LIMITS.maxKeyBytes);
-  if (value.of === undefined) return above('the value', value.value.length, LIMITS.maxValueBytes);
+  const mayBeLong = longStrings && key.length <= longestPatchedKey(STANDARD_LAYOUT);
+  if (value.of === undefined)
+    return above('the value', value.value.length, mayBeLong ? LIMITS.maxStringBytes : LIMITS.maxValueBytes);
   const largest = value.fields.reduce((most, field) => Math.max(most, fieldBytes(field)), 0);
   return above('an element', largest, maxFieldBytes(key));
 }

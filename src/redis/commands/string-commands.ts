@@ -20,6 +20,7 @@ import {
   type FastPath,
   int64,
   integer,
+  smallNumberIn,
   syntaxError,
   toCommand,
   unlessWrongType,
@@ -33,6 +34,7 @@ import { forEachKey } from '../exec/multi-key.js';
 import { runHandler } from '../exec/run-command.js';
 import { OK, releaseRedisReply, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
+import { maxStringBytes } from '../strings/string-access.js';
 import { compareAndSet, comparisonIndex } from './conditional-commands.js';
 import { lifetimeOf, NO_OPTIONS, setOptions, TIMES } from './set-options.js';
 
@@ -131,7 +133,7 @@ const getRange: Handler = ({ keyspace }, args) => {
 const setRange: Handler = (context, args) => {
   const [key, offset, value] = [arg(args, 0), integer(arg(args, 1)), arg(args, 2)];
   if (offset < 0) throw new CommandError('ERR offset is out of range');
-  if (offset + value.length > LIMITS.maxValueBytes) {
+  if (offset + value.length > maxStringBytes(context)) {
     if (value.length === 0) return strlen(context, args);
     throw new CommandError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
   }
@@ -251,6 +253,25 @@ const SET_FACTS: CommandRow = {
 };
 
 const COMPARE_AND_SET = toCommand('string', { ...SET_FACTS, needs: 'valkey9Commands', handler: compareAndSet });
+
+const SETRANGE_FACTS: CommandRow = {
+  name: 'setrange',
+  arity: 4,
+  flags: ['write', 'denyoom'],
+  since: '2.2.0',
+  usage: 'key offset value',
+  summary: 'Overwrites part of a value',
+};
+
+/** A write beyond the largest value runs on an overlay, because it may have to extend the string in several steps. */
+const SET_FAR_RANGE = toCommand('string', {
+  ...SETRANGE_FACTS,
+  handler(context, args) {
+    const reply = setRange(context, args);
+    context.notify('$', 'setrange', arg(args, 0));
+    return reply;
+  },
+});
 
 const ROWS: readonly CommandRow[] = [
   {
@@ -445,12 +466,11 @@ const ROWS: readonly CommandRow[] = [
     handler: getRange,
   },
   {
-    name: 'setrange',
-    arity: 4,
-    flags: ['write', 'denyoom'],
-    since: '2.2.0',
-    usage: 'key offset value',
-    summary: 'Overwrites part of a value',
+    ...SETRANGE_FACTS,
+    variantFor: (words) => {
+      const [offset = 0, length = 0] = [smallNumberIn(words[2] ?? EMPTY_BYTES), words[3]?.length];
+      return length > 0 && offset + length > LIMITS.maxValueBytes ? SET_FAR_RANGE : undefined;
+    },
     isDirect: true,
     handler: setRange,
   },

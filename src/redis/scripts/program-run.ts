@@ -64,6 +64,7 @@ export class ProgramRun {
     this.events = engine.watch?.wantsEvents === true ? [] : undefined;
     overlay.allowsCompactTrees = this.features.compactTrees;
     overlay.allowsLargeElements = this.features.largeElements;
+    overlay.allowsLongStrings = this.features.longStrings;
     overlay.beginRequest();
   }
 

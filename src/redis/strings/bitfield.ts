@@ -1,11 +1,10 @@
 /** Implements BITFIELD, which treats a string as big-endian integers of any width at any bit offset. */
-import { LIMITS } from '../../base/limits.js';
 import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { arg, CommandError, int64, smallNumberIn, syntaxError, word } from '../exec/command.js';
 import { type CommandContext, mapRequests } from '../exec/handler.js';
 import type { Reply } from '../resp/replies.js';
 import { textOf } from '../scripts/program.js';
-import { lengthOf, readRange } from './string-access.js';
+import { lengthOf, maxStringBytes, readRange } from './string-access.js';
 
 const OVERFLOWS = ['wrap', 'sat', 'fail'] as const;
 
@@ -19,7 +18,7 @@ interface Operation {
 }
 
 /**
- * Parses a bit offset. Any offset that Redis accepts may be read, although strings are shorter here.
+ * Parses a bit offset.
  * @param width If given, `#n` is accepted for the offset of the nth integer of this width.
  */
 export function bitOffset(bytes: Buffer, width?: number): number {
@@ -32,8 +31,8 @@ export function bitOffset(bytes: Buffer, width?: number): number {
 }
 
 /** @throws CommandError unless a string may contain the bit. */
-export function checkWritable(offset: number): void {
-  const bits = 8 * LIMITS.maxValueBytes;
+export function checkWritable(context: CommandContext, offset: number): void {
+  const bits = 8 * maxStringBytes(context);
   if (offset >= bits) throw new CommandError(`ERR bit offset is out of range: a string has at most ${bits} bits`);
 }
 
@@ -86,7 +85,7 @@ export function* bitfield(context: CommandContext, args: readonly Buffer[], isRe
   let lastBit = -1;
   for (const { type, offset, width } of operations) if (type !== 'get') lastBit = Math.max(lastBit, offset + width - 1);
   if (isReadOnly && lastBit >= 0) throw new CommandError('ERR BITFIELD_RO only supports the GET subcommand');
-  checkWritable(lastBit);
+  checkWritable(context, lastBit);
   // The string grows even if every operation fails.
   const grows = lastBit >= 8 * (lengthOf(keyspace, key) ?? 0);
   if (grows) keyspace.ask({ type: 'overwrite', key, offset: lastBit >>> 3, value: new Uint8Array(1) });

@@ -32,10 +32,11 @@ const getBit: Handler = ({ keyspace }, args) => {
   return (byte >> (7 - (offset & 7))) & 1;
 };
 
-const setBit: Handler = ({ keyspace, notify }, args) => {
+const setBit: Handler = (context, args) => {
+  const { keyspace, notify } = context;
   const [key, offset, bit] = [arg(args, 0), bitOffset(arg(args, 1)), smallNumberIn(arg(args, 2))];
   if (bit !== 0 && bit !== 1) throw new CommandError('ERR bit is not an integer or out of range');
-  checkWritable(offset);
+  checkWritable(context, offset);
   const [at, mask] = [offset >>> 3, 0x80 >> (offset & 7)];
   const stored = readRange(keyspace, key, at, at)[0];
   const before = stored ?? 0;

@@ -1,8 +1,15 @@
 /** Reads and writes strings for the commands that interpret their bytes. */
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { ALWAYS, type Lifetime } from '../../store/requests.js';
 import { wrongType } from '../exec/command.js';
+import type { CommandContext } from '../exec/handler.js';
+
+/** Returns the length to which a command may extend a string. */
+export function maxStringBytes({ canBeStaged }: CommandContext): number {
+  return canBeStaged === true ? LIMITS.maxStringBytes : LIMITS.maxValueBytes;
+}
 
 /** Returns the length of a string, or undefined if the key does not exist. */
 export function lengthOf(keyspace: Keyspace, key: Uint8Array): number | undefined {

@@ -37,20 +37,24 @@ export const overwrite = {
   check({ key, offset, value }) {
     checkKey(key);
     checkWhole('the offset', offset, 0, Number.MAX_SAFE_INTEGER);
-    checkValueBytes(offset + value.length);
+    // Only a patch can make a string long.
+    checkValueBytes(
+      offset + value.length,
+      value.length > LIMITS.largeValueBytes ? LIMITS.maxValueBytes : LIMITS.maxStringBytes,
+    );
   },
   isOfVersion2: () => true,
-  writtenBytes: ({ offset, value }, before) => Math.max(before, offset + value.length),
+  writtenBytes: ({ offset, value }, before) => Math.min(Math.max(before, offset + value.length), LIMITS.maxValueBytes),
   answeredBytes: () => 0,
   decide(keys, request) {
     const { key, offset, value: patch } = request;
     const before = keys.findString(key);
     const valueBytes = before === undefined ? 0 : keys.segments.entry.valueBytes;
     if (patch.length === 0) return { type: 'overwrite', valueBytes, version: before?.version ?? 0 };
+    const patched = offset + patch.length <= LIMITS.maxStringBytes ? keys.tryPatch(request) : undefined;
+    if (patched !== undefined) return patched;
     const refusal = lengthRefusal(Math.max(valueBytes, offset + patch.length));
     if (refusal !== undefined) return refusal;
-    const patched = keys.tryPatch(request);
-    if (patched !== undefined) return patched;
     const value = overwritten(before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), offset, patch);
     const version = keys.put(key, value, before?.expiresAtMs ?? Infinity);
     return { type: 'overwrite', valueBytes: value.length, version };

@@ -5,7 +5,7 @@
 import { toLatin1 } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { type KeyRequest, rejected, type Rejection } from '../requests.js';
-import { Extents, pageBytesOf } from '../segments/extents.js';
+import { Extents, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
 import { HEAD_BYTES_A_FRAGMENT, isPatch } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
@@ -78,11 +78,12 @@ function addCost(
     if (request.type === 'expire') length = 0;
     if (request.type !== 'overwrite' || request.value.length === 0) continue;
     const end = request.offset + request.value.length;
-    addPages(request.value.length === 1 ? pageBytes : request.value.length + 2 * pageBytes, true);
-    add(0, Math.ceil(Math.max(0, end - length) / pageBytes), true);
+    const touchedBytes = pageBytesAt(layout, end - 1);
+    addPages(request.value.length === 1 ? touchedBytes : request.value.length + 2 * touchedBytes, true);
+    add(0, pagesBetween(layout, length, end), true);
     length = Math.max(length, end);
-    for (const { number, bytes } of extents.spans(request.offset, end)) {
-      if (bytes > pageBytes && !divided.has(number)) addPages(bytes, false);
+    for (const { number, offset, bytes } of extents.spans(request.offset, end)) {
+      if (bytes > pageBytesAt(layout, offset) && !divided.has(number)) addPages(bytes, false);
       divided.add(number);
     }
   }

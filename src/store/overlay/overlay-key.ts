@@ -3,7 +3,7 @@
  * as they do on a store (commands/).
  */
 import { assert } from '../../base/assert.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
@@ -11,7 +11,7 @@ import type { ValueKeys } from '../commands/command.js';
 import { partOf } from '../commands/get.js';
 import type { Present } from '../commands/write-options.js';
 import { nameOf } from '../databases.js';
-import { checkKey } from '../request-checks.js';
+import { checkKey, tooLongToRead } from '../request-checks.js';
 import {
   ALWAYS,
   FOREVER,
@@ -61,7 +61,7 @@ export interface KeyListener {
   admitsWholeRead(bytes: number, isString: boolean): boolean;
   /** Does long work that the command needs. It may throw instead, and repeat the command after pacing the work. */
   prepare(work: Paced<unknown>): void;
-  /** Is told the size of the large elements that are read. It may throw to abort the program. */
+  /** Receives the size of a large element or range that is read, or 0 before other work that needs time slices. It may throw. */
   onLargeElements(bytes: number): void;
 }
 
@@ -114,6 +114,7 @@ export class OverlayKey implements ValueKeys {
     readonly listener: KeyListener | undefined;
     readonly remote: RemoteKeys | undefined;
     readonly allowsLargeElements: boolean;
+    readonly allowsLongStrings: boolean;
     readonly usage: Usage;
   };
 
@@ -184,6 +185,7 @@ export class OverlayKey implements ValueKeys {
   /** Returns the value of a string. Its bytes must not be modified. */
   value(): Uint8Array {
     if (typeof this.content === 'number') {
+      if (this.content > LIMITS.maxValueBytes) throw tooLongToRead(this.content);
       this.checkSize();
       if (this.patched !== undefined) return this.patched.string.read(0, this.content);
       this.content = this.ask({ type: 'get', key: this.seen.key }) ?? EMPTY_BYTES;
@@ -196,6 +198,11 @@ export class OverlayKey implements ValueKeys {
   range(range: NonNullable<GetRequest['range']>): Uint8Array {
     const { content, valueBytes } = this;
     const [from, end] = partOf(valueBytes, range);
+    if (valueBytes > LIMITS.maxValueBytes) {
+      if (end - from > LIMITS.maxValueBytes) throw tooLongToRead(end - from);
+      if (end - from > LIMITS.maxTransactionBytes) this.overlay.listener?.onLargeElements(end - from);
+      return this.patched?.string.read(from, end) ?? this.readStored(from, end);
+    }
     if (typeof content !== 'number' || valueBytes <= this.wholeReadBytes || end - from > LIMITS.maxTransactionBytes)
       return this.value().subarray(from, end);
     return this.patched?.string.read(from, end) ?? this.ask({ type: 'get', key: this.seen.key, range }) ?? EMPTY_BYTES;
@@ -211,10 +218,11 @@ export class OverlayKey implements ValueKeys {
   }
 
   tryPatch({ key, offset, value }: Patch): WriteReply | undefined {
-    const { remote, allowsLargeElements } = this.overlay;
+    const { remote, allowsLargeElements, allowsLongStrings } = this.overlay;
     const valueBytes = Math.max(this.valueBytes, offset + value.length);
     if (valueBytes <= (remote === undefined ? CHUNK_BYTES : LIMITS.maxTransactionBytes)) return undefined;
     if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
+    if (valueBytes > LIMITS.maxValueBytes && !allowsLongStrings) return undefined;
     checkKey(key);
     this.onlyWrite = undefined;
     const patched = this.patched ?? {
@@ -222,6 +230,7 @@ export class OverlayKey implements ValueKeys {
       first: this.isReplaced ? this.ownWrites(false) : [],
     };
     patched.string.write(offset, value);
+    if (allowsLongStrings && patched.string.growsMuch) this.overlay.listener?.onLargeElements(0);
     if (this.content === undefined) this.overlay.listener?.onCreated(this.seen.key);
     this.patched = patched;
     this.content = valueBytes;
@@ -230,12 +239,9 @@ export class OverlayKey implements ValueKeys {
   }
 
   private asPatchedString(): PatchedString {
-    const { content, seen } = this;
+    const { content } = this;
     if (typeof content === 'number' && content > this.wholeReadBytes) {
-      return new PatchedString(
-        content,
-        (first, end) => this.ask({ type: 'get', key: seen.key, range: { first, last: end - 1 } }) ?? EMPTY_BYTES,
-      );
+      return new PatchedString(content, (first, end) => this.readStored(first, end));
     }
     const base = content === undefined ? EMPTY_BYTES : this.value();
     return new PatchedString(base.length, (from, end) => base.subarray(from, end));
@@ -368,7 +374,12 @@ export class OverlayKey implements ValueKeys {
       const before: readonly KeyRequest[] = suspendsTtl ? [{ type: 'expire', key, lifetime: FOREVER }] : first;
       const after: KeyRequest[] =
         before.length > 0 ? [{ type: 'expire', key, lifetime }] : expiry(seen.expiresAtMs ?? Infinity);
-      return [...before, ...string.writes(key), ...after];
+      return [
+        ...before,
+        ...(this.overlay.allowsLongStrings ? string.extensions(key) : []),
+        ...string.writes(key),
+        ...after,
+      ];
     }
     if (fields === undefined) {
       if (!this.isReplaced) return expiry(seen.expiresAtMs ?? Infinity);
@@ -381,11 +392,25 @@ export class OverlayKey implements ValueKeys {
     return [...(isClean ? [] : [deletion]), ...made, ...expiry(Infinity)];
   }
 
+  /** Reads a range of the stored string, in parts that another node can send. */
+  private readStored(from: number, end: number): Uint8Array {
+    const { key } = this.seen;
+    if (end - from === this.storedBytes - key.length) return this.ask({ type: 'get', key }) ?? EMPTY_BYTES;
+    const parts: Uint8Array[] = [];
+    for (let first = from; first < end; first += LIMITS.largeValueBytes) {
+      const last = Math.min(first + LIMITS.largeValueBytes, end) - 1;
+      parts.push(this.ask({ type: 'get', key, range: { first, last } }) ?? EMPTY_BYTES);
+    }
+    return (parts.length === 1 && parts[0]) || concatBytes(parts);
+  }
+
   private ask(request: GetRequest): Uint8Array | null {
     const reply = this.read(request);
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     assert(reply.type === 'get', 'a get is answered by a get');
-    const bytes = Math.min(reply.value?.length ?? 0, this.storedBytes - this.readBytes);
+    // A long string counts like the largest value, so that BITCOUNT can go through all of it.
+    const maxBytes = request.range === undefined ? this.storedBytes : Math.min(this.storedBytes, LIMITS.maxValueBytes);
+    const bytes = Math.min(reply.value?.length ?? 0, maxBytes - this.readBytes);
     this.readBytes += bytes;
     this.overlay.usage.readBytes += bytes;
     return reply.value;

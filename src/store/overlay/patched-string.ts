@@ -1,10 +1,14 @@
 /** This module holds the overwritten parts of a string in an overlay, so that the rest is neither read nor written. */
 import type { KeyRequest } from '../requests.js';
+import { pageBytesAt, pagesBetween } from '../segments/extents.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
 
 export const CHUNK_BYTES = 1024;
 /** Adjacent changes are joined into requests of about this size. */
 const MOST_JOINED_BYTES = 256 * 1024;
+/** Each new page is a record. A string that gains more than this many does so in several writes. */
+const MAX_NEW_PAGES = 4_096;
+const PAGES_PER_EXTENSION = 128;
 
 /** A part of the string. The offsets of the changed range count from the start of the string. */
 interface Chunk {
@@ -51,6 +55,22 @@ export class PatchedString {
       chunk.end = Math.max(chunk.end, to);
     }
     this.length = Math.max(this.length, end);
+  }
+
+  get growsMuch(): boolean {
+    return pagesBetween(STANDARD_LAYOUT, this.baseBytes, this.length) > MAX_NEW_PAGES;
+  }
+
+  /** Returns writes that extend the string with zeros before `writes`, so that no step of a batch adds many pages. */
+  extensions(key: Uint8Array): KeyRequest[] {
+    const writes: KeyRequest[] = [];
+    for (let offset = this.baseBytes; this.growsMuch;) {
+      const stepBytes = PAGES_PER_EXTENSION * pageBytesAt(STANDARD_LAYOUT, offset);
+      offset += stepBytes - (offset % stepBytes);
+      if (offset >= this.length) break;
+      writes.push({ type: 'overwrite', key, offset, value: new Uint8Array(1) });
+    }
+    return writes;
   }
 
   /** Returns the changes as requests. The last range comes first, so that the string grows only once. */

@@ -43,6 +43,7 @@ export class TransactionOverlay implements CollectionHost {
   /** See `CollectionFields`. */
   allowsCompactTrees = false;
   allowsLargeElements = false;
+  allowsLongStrings = false;
   /** Whether the keys that the running request opens do not count as used. */
   isNoTouch = false;
   /** Set for a cross-partition transaction. */

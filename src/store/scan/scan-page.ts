@@ -8,9 +8,10 @@
  * what to fetch for the next page.
  */
 import { assert } from '../../base/assert.js';
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { EMPTY_BYTES, presentLine } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { databaseOf, MARK_BYTE } from '../databases.js';
+import { databaseOf, MARK_BYTE, shownName } from '../databases.js';
 import { unexpired } from '../hashes/field-expiry.js';
 import { IndexCursor } from '../index/hash-index.js';
 import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
@@ -26,6 +27,7 @@ export type ScanReply = Extract<ReadReply, { type: 'scan' }>;
 /**
  * Returns one scan page. The caller owns everything in the reply.
  * @param nowMs The time from which the remaining TTL is computed. The store's clock decides which keys exist.
+ * @throws DcacheError VALUE_TOO_LARGE if the value of a long string is requested.
  */
 export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: number): ScanReply {
   const { partition } = store;
@@ -99,6 +101,7 @@ class Page {
     assert(found === 'hit', 'a key that was just read is there');
     const { entry } = store;
     const { isHash, collection } = entry;
+    if (request.withValues && entry.isLongString) throw tooLongToScan(key, entry.valueBytes);
     const withValue = request.withValues && entry.valueBytes <= LIMITS.maxValueBytes;
     if (isHash && request.withValues) {
       if (request.withHashes !== true || (withValue && store.hashes.found(key).isBroken)) return true;
@@ -121,6 +124,11 @@ class Page {
   reply(next: ScanPosition | undefined): ScanReply {
     return { type: 'scan', entries: this.entries, cursor: next === undefined ? EMPTY_BYTES : encodePosition(next) };
   }
+}
+
+function tooLongToScan(key: Uint8Array, bytes: number): DcacheError {
+  const problem = `the string ${presentLine(shownName(key)).slice(0, 200)} has ${bytes} bytes, and a scan returns at most ${LIMITS.maxValueBytes}`;
+  return new DcacheError('VALUE_TOO_LARGE', `${problem}: read it with GETRANGE, or save all keys with dcache backup`);
 }
 
 function isWanted(record: RecordView, prefix: Uint8Array, seesMarked: boolean, timeMs: number): boolean {

@@ -7,6 +7,9 @@
  * An extent is either one fragment as first written, or consecutively numbered *pages*, which are small fragments. A
  * page may be stored without its trailing zeros. The fragments are still numbered 0..count-1, so cleaning, eviction and
  * replication need not know about extents.
+ *
+ * From cluster version 10 on a string may be *long*: it continues beyond 64 MiB with larger pages, so that the list of
+ * all its records still fits in the log entry that removes them.
  */
 import { assert } from '../../base/assert.js';
 import { ByteReader } from '../../base/byte-reader.js';
@@ -36,17 +39,31 @@ export function pageBytesOf(layout: SegmentLayout): number {
   return layout.fragmentAboveBytes / 4;
 }
 
-const ZEROS = new Uint8Array(pageBytesOf(STANDARD_LAYOUT));
+/** The offset at which the larger pages begin. No extent crosses it. It is part of the format. */
+const WIDE_PAGES_FROM = 64 * 1024 * 1024;
+
+export function pageBytesAt(layout: SegmentLayout, offset: number): number {
+  return offset < WIDE_PAGES_FROM ? pageBytesOf(layout) : layout.fragmentAboveBytes;
+}
+
+/** Returns the most pages that a string gains by growing from one length to another. */
+export function pagesBetween(layout: SegmentLayout, from: number, end: number): number {
+  if (from < WIDE_PAGES_FROM && end > WIDE_PAGES_FROM)
+    return pagesBetween(layout, from, WIDE_PAGES_FROM) + pagesBetween(layout, WIDE_PAGES_FROM, end);
+  return Math.ceil(Math.max(0, end - from) / pageBytesAt(layout, from));
+}
+
+const ZEROS = new Uint8Array(STANDARD_LAYOUT.fragmentAboveBytes);
 
 export class Extents {
   /** The number of fragments. */
   count = 0;
   valueBytes = 0;
   private readonly list: Extent[] = [];
-  private readonly pageBytes: number;
+  private readonly layout: SegmentLayout;
 
   constructor(layout: SegmentLayout) {
-    this.pageBytes = pageBytesOf(layout);
+    this.layout = layout;
   }
 
   /**
@@ -93,7 +110,7 @@ export class Extents {
     for (const { first, bytes, isPaged } of this.list) {
       if (start >= end) break;
       if (start + bytes > from) {
-        const step = isPaged ? this.pageBytes : bytes;
+        const step = isPaged ? pageBytesAt(this.layout, start) : bytes;
         for (let i = Math.floor(Math.max(0, from - start) / step); i * step < Math.min(bytes, end - start); i++)
           spans.push({ number: first + i, offset: start + i * step, bytes: Math.min(step, bytes - i * step) });
       }
@@ -104,7 +121,8 @@ export class Extents {
 
   /** Divides a fragment that is longer than a page into pages. The first one keeps its number. */
   split({ number, bytes }: Span): void {
-    const { list, pageBytes } = this;
+    const { list } = this;
+    const pageBytes = pageBytesOf(this.layout);
     const own = { first: number, bytes: pageBytes, isPaged: true };
     const rest = { first: this.count, bytes: bytes - pageBytes, isPaged: true };
     const index = list.findIndex(({ first }) => first === number);
@@ -115,15 +133,17 @@ export class Extents {
   /** Adds pages until the string has at least this length. */
   growTo(valueBytes: number): void {
     if (valueBytes <= this.valueBytes) return;
-    const last = this.list.at(-1);
-    if (last?.isPaged === true && last.first + Math.ceil(last.bytes / this.pageBytes) === this.count) {
+    if (valueBytes > WIDE_PAGES_FROM) this.growTo(WIDE_PAGES_FROM);
+    const pageBytes = pageBytesAt(this.layout, this.valueBytes);
+    const last = this.valueBytes === WIDE_PAGES_FROM ? undefined : this.list.at(-1);
+    if (last?.isPaged === true && last.first + Math.ceil(last.bytes / pageBytes) === this.count) {
       this.list.pop();
       this.count = last.first;
       this.valueBytes -= last.bytes;
     }
     const bytes = valueBytes - this.valueBytes;
     this.push(this.count, bytes, true);
-    this.count += Math.ceil(bytes / this.pageBytes);
+    this.count += Math.ceil(bytes / pageBytes);
   }
 
   private push(first: number, bytes: number, isPaged: boolean): void {

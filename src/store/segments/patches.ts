@@ -6,7 +6,7 @@
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { Extents, pageBytesOf } from './extents.js';
+import { Extents, pageBytesAt, pageBytesOf } from './extents.js';
 import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';
 import { RECORD_FRAGMENT, RECORD_HEAD, recordBytes, RecordRefs } from './record.js';
@@ -58,7 +58,10 @@ interface PatchPlan {
  */
 export function applyPatch(store: SegmentStore, patch: Patch, version: number): number {
   const { key } = patch;
-  store.checkSizes(key, patch.offset + patch.value.length);
+  const end = patch.offset + patch.value.length;
+  // Each new page is a record, so one patch extends a long string by no more than it may extend any other.
+  const existingBytes = end > LIMITS.maxValueBytes && versionOf(store, key) !== undefined ? store.entry.valueBytes : 0;
+  store.checkSizes(key, end - existingBytes);
   for (;;) {
     const plan = planPatch(store, patch);
     let bytes = recordBytes(RECORD_HEAD, key.length, plan.extents.encode(0).length, plan.expiresAtMs > 0);
@@ -113,7 +116,7 @@ function planPatch(store: SegmentStore, { key, offset, value }: Patch): PatchPla
     const location = partition.findFragment(key, partition.keyTag(key), run, span.number);
     assert(location !== 0, 'every fragment of a value is in the index');
     replacedBytes += found.sizeBytes;
-    if (span.bytes > pageBytesOf(table.layout)) extents.split(span);
+    if (span.bytes > pageBytesAt(table.layout, span.offset)) extents.split(span);
     copyIn(span.offset, found.value());
   }
   copyIn(offset, value);

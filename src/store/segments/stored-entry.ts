@@ -3,8 +3,10 @@
  * allocates nothing until the caller asks for bytes.
  */
 import type { ByteSlab } from '../../base/bytes.js';
+import { LIMITS } from '../../base/limits.js';
 import type { ValuePacker } from '../../compression/value-packer.js';
 import { type Collection, collectionOf } from '../collection.js';
+import { tooLongToRead } from '../request-checks.js';
 import { visitRange } from './extents.js';
 import { hasExtents } from './fragments.js';
 import { offsetOf, segmentOf } from './layout.js';
@@ -69,6 +71,11 @@ export class StoredEntry {
     return this.values.valueBytes(this.record);
   }
 
+  /** Whether the value is a string that can only be read in ranges (extents.ts). */
+  get isLongString(): boolean {
+    return hasExtents(this.record) && this.valueBytes > LIMITS.maxValueBytes;
+  }
+
   /** The value bytes in the first record, which are all the stored bytes unless the value is large. */
   get storedBytes(): number {
     return this.record.valueBytes;
@@ -77,11 +84,13 @@ export class StoredEntry {
   /**
    * Returns the value. An uncompressed single-record value is a view into the store, borrowed until the next lookup or
    * change. A large or compressed value is assembled in new memory, which the caller owns.
+   * @throws DcacheError VALUE_TOO_LARGE for a long string.
    */
   value(): Uint8Array {
     const { record } = this;
     if (record.kind === RECORD_VALUE || record.kind === RECORD_HASH) return record.value();
     if (record.kind === RECORD_PACKED) return this.packer.unpack(record.bytes, record.keyEnd, record.valueEnd);
+    if (this.isLongString) throw tooLongToRead(this.valueBytes);
     const joined = new Uint8Array(this.valueBytes);
     this.copyValue(joined, 0);
     return joined;

@@ -101,7 +101,7 @@ export class LargeWrites {
     const { valueBytes, version } = store.entry;
     const offset = request.type === 'append' ? valueBytes : request.offset;
     const end = offset + request.value.length;
-    if (end > LIMITS.maxValueBytes || request.value.length === 0) return undefined;
+    if (Math.max(valueBytes, end) > LIMITS.maxValueBytes || request.value.length === 0) return undefined;
     const value = new Uint8Array(Math.max(valueBytes, end));
     this.changes.set(pending, new ChangedValue(value, store.entry.pin(), { bytes: request.value, offset }));
     const condition = { type: 'version', version } as const;

@@ -40,7 +40,7 @@ export class OldValues {
     const { store } = this.primary;
     if (store.lookUp(request.key, nowMs) !== 'hit' || store.entry.isHash) return undefined;
     const { valueBytes, version } = store.entry;
-    if (valueBytes <= this.sizes.largeValueBytes) return undefined;
+    if (valueBytes <= this.sizes.largeValueBytes || store.entry.isLongString) return undefined;
     const copy = this.copies.get(pending) ?? { version, bytes: new Uint8Array(valueBytes), copiedBytes: 0 };
     if (copy.version !== version) return undefined;
     const { bytes, copiedBytes: from } = copy;

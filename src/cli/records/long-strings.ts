@@ -1,0 +1,50 @@
+/** Imports a string that is too long for one request, as a sequence of patches that leave out its zeros. */
+import { bytesEqual, EMPTY_BYTES, presentLine } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
+import { groupsOf } from '../../base/groups.js';
+import type { Ask } from '../../service/ask.js';
+import { shownName } from '../../store/databases.js';
+import type { RequestOfType } from '../../store/keyspace.js';
+import { ALWAYS, FOREVER, type KeyRequest, type Lifetime, type SeenKey } from '../../store/requests.js';
+
+const BLOCK = new Uint8Array(16 * 1024);
+/** The string grows by at most this much with each patch. */
+const GROWTH_BYTES = 1024 * 1024;
+const PATCHES_PER_REQUEST = 16;
+
+/** Each request requires that the key is as the previous one left it, so an evicted string is not continued from zeros. */
+export async function writeLongString(ask: Ask, key: Uint8Array, value: Uint8Array, lifetime: Lifetime): Promise<void> {
+  let unchanged: readonly SeenKey[] = [];
+  const write = async (requests: readonly KeyRequest[]): Promise<void> => {
+    const answer = await ask({ type: 'transaction', key, unchanged, requests });
+    if (answer.type !== 'transaction' || answer.replies === null)
+      throw new DcacheError(
+        'STORE_FULL',
+        `${presentLine(shownName(key))} was evicted or changed while it was being written`,
+      );
+    for (const reply of answer.replies) {
+      if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+      if ('version' in reply) unchanged = [{ key, version: reply.version, expiresAtMs: null }];
+    }
+  };
+  await write([{ type: 'set', key, value: EMPTY_BYTES, lifetime: FOREVER, condition: ALWAYS, returnOld: false }]);
+  try {
+    for (const patches of groupsOf(patchesOf(key, value), PATCHES_PER_REQUEST, Infinity, () => 0)) await write(patches);
+    await write([{ type: 'expire', key, lifetime }]);
+  } catch (error) {
+    // The first failure is the one to report.
+    await write([{ type: 'delete', key, condition: ALWAYS }]).catch(() => undefined);
+    throw error;
+  }
+}
+
+function* patchesOf(key: Uint8Array, value: Uint8Array): Generator<RequestOfType<'overwrite'>, void> {
+  // The first write is long enough to be stored in pages.
+  yield { type: 'overwrite', key, offset: 0, value: value.subarray(0, 2 * BLOCK.length) };
+  for (let offset = 2 * BLOCK.length; offset < value.length; offset += BLOCK.length) {
+    const block = value.subarray(offset, offset + BLOCK.length);
+    const isNeeded = offset + block.length === value.length || !bytesEqual(block, BLOCK);
+    if (isNeeded || offset % GROWTH_BYTES === 0)
+      yield { type: 'overwrite', key, offset, value: isNeeded ? block : block.subarray(0, 1) };
+  }
+}
