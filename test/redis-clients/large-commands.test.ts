@@ -124,16 +124,19 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await lastReply(three, 'WATCH {k}n', 'MULTI', queued, 'DEL {k}n', 'EXEC')).toEqual([16 * MIB, 1]);
   });
 
-  test('a script that reads large strings is still bounded, and then has no effect', async () => {
-    await ask(one, 'SET {k}s', ['x'.repeat(2 * MIB)]);
+  test('a script reads and writes strings of any size', async () => {
     await lastReply(one, `SETRANGE {k}huge ${32 * MIB} x`);
-    const run = (text: string): Promise<Decoded> => lastReply(two, ['EVAL', text, '1', '{k}s']);
-    const begin = "redis.call('SET', '{k}n', 1) local s = redis.call('GET', KEYS[1])";
-    expect(await run(`${begin} while true do end`)).toMatch(/too much time/);
-    expect(await run(`${begin} while true do redis.call('GET', KEYS[1]) end`)).toMatch(/too much memory/);
-    expect(await run(`${begin} redis.call('APPEND', KEYS[1], 'y')`)).toMatch(/at most 1048576 are allowed/);
-    expect(await run("return redis.call('GET', '{k}huge')")).toMatch(/limited to 33554432 bytes/);
-    expect(await run("return redis.call('GETRANGE', '{k}huge', -1, -1)")).toBe('x');
+    const text = "redis.call('APPEND', KEYS[1], 'y') return redis.call('GET', KEYS[1]):sub(-2)";
+    expect(await lastReply(two, ['EVAL', text, '1', '{k}huge'])).toBe('xy');
+    expect(await lastReply(one, 'STRLEN {k}huge')).toBe(32 * MIB + 2);
+  });
+
+  test('an endless script is killed from any node, and then has no effect', async () => {
+    for (const killer of [two, three]) {
+      const reply = lastReply(one, ['EVAL', "redis.call('SET', KEYS[1], 1) while true do end", '1', '{k}n']);
+      await expect.poll(() => killer.ask('SCRIPT', 'KILL'), { timeout: 30_000 }).toBe('+OK\r\n');
+      expect(await reply).toMatch(/Script killed by user/);
+    }
     expect(await lastReply(one, 'EXISTS {k}n')).toBe(0);
   });
 });

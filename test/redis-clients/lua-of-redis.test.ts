@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startRedisServers, type RedisServers } from '../../src/bench/rivals/redis.js';
 import { EmptyCache } from '../redis/scripts/empty-cache.js';
 import { RECORDED, SOME_SCRIPTS } from '../redis/scripts/some-scripts.js';
+import { StagedCache } from '../redis/scripts/staged-cache.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { needs } from '../support/requirements.js';
 
@@ -111,7 +112,9 @@ describe('beside a real Redis', needs(`redis-server ${RECORDED_FROM}x`, version.
 
   test('drawn scripts are answered alike', async () => {
     const property = fc.asyncProperty(someScript, async (text) => {
-      expect([text, ours(text)]).toEqual([text, await ofRedis(text)]);
+      const expected = await ofRedis(text);
+      const staged = new StagedCache().script(text, { keys: ['a', 'b'], args: ARGS });
+      expect([text, ours(text), staged]).toEqual([text, expected, expected]);
     });
     await fc.assert(property, { numRuns: 2_000 });
   });

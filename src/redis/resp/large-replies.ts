@@ -71,7 +71,7 @@ export function repliedFields(
     type: 'large',
     listing: {
       of: AGGREGATES[part],
-      *strings() {
+      *strings(): Paced<Iterable<Uint8Array, void, undefined>> {
         return stringsIn(isInOne ? fields : yield* joined(fields), part);
       },
     },
@@ -102,7 +102,7 @@ export function* joined(value: PinnedValue): Paced<Uint8Array> {
   return whole;
 }
 
-function* stringsIn(fields: Uint8Array, part: FieldPart): Generator<Uint8Array, void> {
+function* stringsIn(fields: Uint8Array, part: FieldPart): Generator<Uint8Array, void, undefined> {
   for (const cursor = new FieldCursor(fields); cursor.next();) {
     if (part !== 'values') yield cursor.name;
     if (part === 'values' || part === 'both') yield cursor.value;

@@ -3,8 +3,9 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { CommandsOnAStore } from '../collections/commands-on-a-store.js';
 
-test('a bit beyond the longest string can be read but not written', () => {
+test('below cluster version 10, a bit beyond the largest value can be read but not written', () => {
   const store = new CommandsOnAStore();
+  store.cache.clusterVersion = 9;
   expect(store.line(`setbit k ${2 ** 29 - 1} 1`)).toBe(':0');
   expect(store.line(`setbit k ${2 ** 29} 1`)).toContain('at most 536870912 bits');
   expect(store.line(`bitfield k set u1 0 1 set u2 ${2 ** 29 - 1} 1`)).toContain('at most 536870912 bits');
