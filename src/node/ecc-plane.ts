@@ -2,35 +2,35 @@
 import { availableParallelism } from 'node:os';
 import { leaseReader } from '../actors/control/ecc/lease-memory.js';
 import { DISK_RULES } from '../actors/ecc/disk/value-disk.js';
-import type { Coding } from '../actors/ecc/ports.js';
-import type { DataLinks } from '../actors/ecc/ports.js';
+import type { Coding, DataLinks } from '../actors/ecc/ports.js';
 import type { RpcServer } from '../actors/rpc-server.js';
-import { NODE_AUTH_CONTEXT } from '../service/access.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { ShardStore } from '../actors/shard-store.js';
-import { CodecPool } from '../threads/codec-pool/codec-pool.js';
-import { chooseKernel } from '../threads/codec-pool/xor-kernels.js';
-import { openDataLinks } from '../links/data/data-links.js';
-import type { LinkSelf } from '../net/handshake.js';
-import { ForwardingServer } from '../links/forwarding/forwarding-server.js';
-import { LinkForwarder } from '../grpc/session/link-forwarder.js';
-import { protectsNodes } from '../security/node-security.js';
-import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
+import { presentBytes } from '../base/amounts.js';
 import { assert } from '../base/assert.js';
 import { isIncarnation } from '../base/ids.js';
-import type { GroupMember } from '../cluster/map/cluster-map.js';
 import { overdueFlushMs } from '../cluster/leases/ecc-timings.js';
+import type { GroupMember } from '../cluster/map/cluster-map.js';
 import type { Persist } from '../cluster/membership/members.js';
+import { SnapshotFolder, snapshotFolder } from '../disk/snapshot-folder.js';
 import { erasureCode } from '../erasure/erasure-code.js';
 import { ErasureCodec } from '../erasure/erasure-codec.js';
+import { LinkForwarder } from '../grpc/session/link-forwarder.js';
+import { openDataLinks } from '../links/data/data-links.js';
+import { ForwardingServer } from '../links/forwarding/forwarding-server.js';
+import type { LinkSelf } from '../net/handshake.js';
+import { ConnectionLimit } from '../security/connection-limits.js';
+import { protectsNodes } from '../security/node-security.js';
+import { NODE_AUTH_CONTEXT } from '../service/access.js';
+import { CodecPool } from '../threads/codec-pool/codec-pool.js';
+import { chooseKernel } from '../threads/codec-pool/xor-kernels.js';
 import { compressionOf } from './config.js';
 import type { EccConfig } from './ecc-config.js';
+import { LimitMarker } from './limit-marker.js';
+import { DerivedMemoryRules } from './memory-limit.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
 import { Persistence } from './persistence.js';
-import { DerivedMemoryRules } from './memory-limit.js';
-import { presentBytes } from '../base/amounts.js';
-import { ConnectionLimit } from '../security/connection-limits.js';
-import { LimitMarker } from './limit-marker.js';
+import { pieceSizesOfNode } from './stage-everything.js';
 
 /** The limit on codec threads, which leaves cores for the main thread and the control thread. */
 const MAX_CODEC_THREADS = 4;
@@ -98,6 +98,7 @@ export class EccPlane implements NodePlane {
     metrics.gauge('disk', { of: 'journal' }, () => this.store.checkpoints?.journalBytes ?? 0);
     metrics.gauge('unsavedGroups', {}, () => this.persistence.report.unsavedGroups);
     this.store = new ShardStore({
+      pieceSizes: pieceSizesOfNode(),
       disk: {
         disk: this.persistence.folder,
         rules: { ...DISK_RULES, overdueMs: overdueFlushMs(settings.timings) },

@@ -20,6 +20,7 @@ import type { SegmentStore } from '../store/segments/segment-store.js';
 import { KeyEventBuffer } from '../store/watch/key-event-buffer.js';
 import { compressionOf } from './config.js';
 import type { NodePlane, NodePlaneDeps } from './node-plane.js';
+import { pieceSizesOfNode } from './stage-everything.js';
 
 export class RaftPlane implements NodePlane, DataPlane {
   readonly store = this;
@@ -68,6 +69,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     const stateMachine = new StateMachine(store);
     this.router = new Router({
       metrics,
+      pieceSizes: pieceSizesOfNode(),
       defersBatches: (nowMs) => this.captures.gate.defersBatches(nowMs),
       stateMachine,
       forwarder: this.forwarder,

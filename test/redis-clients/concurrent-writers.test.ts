@@ -31,10 +31,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const acknowledged: number[] = [];
     const repeat = async (): Promise<void> => {
       for (let i = 0; isRunning || acknowledged.length === 0; i++) {
-        const reply = await lastReply(writer, write.replace('#', `${i}`));
-        if (typeof reply === 'number') acknowledged.push(i);
-        // On a slow machine, a write can reach its deadline while it waits for the key.
-        else expect(reply).toMatch(/^-(TRYAGAIN|ERR outcome unknown:) no reply within/);
+        expect(await lastReply(writer, write.replace('#', `${i}`))).toBeTypeOf('number');
+        acknowledged.push(i);
       }
     };
     await Promise.all([repeat(), work.finally(() => (isRunning = false))]);
@@ -77,15 +75,22 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(jobs.slice(500).filter((job) => pushed.includes(job))).toEqual(pushed);
   });
 
+  test('of two clients that rename the same large string, one succeeds', async () => {
+    await lastReply(client, ['SET', 'k', 'v'.repeat(2_000_000)]);
+    const replies = await Promise.all([lastReply(client, 'RENAME k a'), lastReply(writer, 'RENAME k b')]);
+    expect(new Set(replies)).toEqual(new Set(['OK', '-ERR no such key']));
+    expect(await lastReply(client, 'EXISTS k a b')).toBe(1);
+  });
+
   test.each([
     ['SUNIONSTORE k k other', `SADD k ${MEMBERS.join(' ')}`, 'SADD k #', 'SISMEMBER k'],
     ['BITOP OR k k other', 'SETBIT k 10000000 1', 'SETBIT k # 1', 'GETBIT k'],
-  ])('%s loses no write, and succeeds once the writer has stopped', async (command, fill, write, probe) => {
+    ['APPEND k x', 'SETBIT k 64000000 1', 'SETBIT k # 1', 'GETBIT k'],
+  ])('%s succeeds beside a writer, and loses no write', async (command, fill, write, probe) => {
     await lastReply(client, fill);
     const storing = lastReply(client, command);
     const added = await writeDuring(storing, write);
-    expect(await storing).toBeOneOf([expect.any(Number), expect.stringMatching(/^-ERR .* keeps changing/)]);
-    expect(await lastReply(client, command)).toBeTypeOf('number');
+    expect(await storing).toBeTypeOf('number');
     const found = await pipeline(
       client,
       added.map((i) => `${probe} ${i}`),

@@ -137,16 +137,15 @@ test('blocked clients pass elements along a chain of lists', async () => {
   expect([await moved, await popped]).toEqual(['job', ['processing', 'job']]);
 });
 
-test('commands above the limits run key by key, and a watched transaction is refused whole', async () => {
+test('commands and a watched transaction may exceed one step', async () => {
   const keys = times(5, (i) => `large:${i}`);
   const value = 'v'.repeat(600_000);
   await redis.mset(keys.flatMap((key) => [key, value]));
   expect((await redis.mget(keys)).map((found) => found?.length)).toEqual(keys.map(() => value.length));
   await redis.watch('small');
-  await expect(redis.multi([['set', 'small', '1'], ...keys.map((key) => ['get', key])]).exec()).rejects.toThrow(
-    /nothing was changed/,
-  );
-  expect([await redis.exists('small'), await redis.del(keys)]).toEqual([0, 5]);
+  const replies = await redis.multi([['set', 'small', '1'], ...keys.map((key) => ['get', key])]).exec();
+  expect(replies?.map(([, reply]) => reply === value || reply)).toEqual(['OK', ...keys.map(() => true)]);
+  expect([await redis.exists('small'), await redis.del(keys)]).toEqual([1, 5]);
 });
 
 test('a large element does not block a consumer of several lists', async () => {

@@ -1,7 +1,7 @@
 /** Tests commands and scripts above the size of one atomic step on real clusters, through every node. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
-import { type Decoded, decodeReply, lastReply, pipeline } from '../support/redis-replies.js';
+import { type Decoded, decodeReply, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import { RedisSocket } from '../support/redis-socket.js';
 import { SHAPES, startUnhurried } from './redis-cluster.js';
 
@@ -53,7 +53,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await lastReply(three, `${count} k`)).toBe(1);
   });
 
-  test('pushes keep their order, and a pipelined command waits for all steps', async () => {
+  test('pushes keep their order, and a pipelined command waits for them', async () => {
     send(one, 'RPUSH k', NAMES);
     send(one, 'LINDEX k -1', []);
     expect([await one.reply(), await one.reply()].map(decodeReply)).toEqual([COUNT, LAST]);
@@ -61,14 +61,14 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await lastReply(three, 'LRANGE k 0 -1')).toEqual([...NAMES.toReversed(), ...NAMES]);
   });
 
-  test('options apply to every step, and the last of two values wins', async () => {
+  test('options apply to every element, and the last of two values wins', async () => {
     await pipeline(one, [`ZADD z -1 element:0 1000000 ${LAST}`]);
     expect(await ask(one, 'ZADD z XX LT CH', SCORED)).toBe(1);
     expect(await ask(two, 'HMSET h', [...PAIRS, 'element:0', 'again'])).toBe('OK');
     expect(await pipeline(three, ['ZCARD z', 'HGET h element:0'])).toEqual([2, 'again']);
   });
 
-  test('few elements that are too large together are split too', async () => {
+  test('few elements may exceed one step together', async () => {
     const values = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(400_000));
     expect(
       await ask(
@@ -138,5 +138,36 @@ describe.each(SHAPES)('in %s', (_, shape) => {
       expect(await reply).toMatch(/Script killed by user/);
     }
     expect(await lastReply(one, 'EXISTS {k}n')).toBe(0);
+  });
+
+  test('a large command publishes the events of Redis, once', async () => {
+    const subscriber = await RedisSocket.open(cluster.planOf('n1').redis);
+    clients.push(subscriber);
+    await one.ask('CONFIG', 'SET', 'notify-keyspace-events', 'EA');
+    for (const each of clients)
+      await expect.poll(() => each.ask('CONFIG', 'GET', 'notify-keyspace-events')).toContain('E');
+    await subscriber.ask('PSUBSCRIBE', '__keyevent@0__:*');
+    await ask(two, 'ZADD {k}a', SCORED.slice(0, 40_000));
+    await pipeline(two, [
+      'ZUNIONSTORE {k}b 1 {k}a',
+      'COPY {k}b {k}c',
+      'ZREMRANGEBYSCORE {k}c 0 12000',
+      'ZPOPMIN {k}c 20000',
+      'SET {k}c end',
+    ]);
+    const events: string[] = [];
+    while (events.at(-1) !== 'set {k}c') {
+      const [, , channel, key] = scalarsOf(decodeReply(await subscriber.reply()));
+      events.push(`${String(channel).split(':')[1]} ${key}`);
+    }
+    expect(events).toEqual([
+      'zadd {k}a',
+      'zunionstore {k}b',
+      'copy_to {k}c',
+      'zremrangebyscore {k}c',
+      'zpopmin {k}c',
+      'del {k}c',
+      'set {k}c',
+    ]);
   });
 });

@@ -55,7 +55,7 @@ export class LargeCollections {
     );
     const onReply = (reply: KvReply | DcacheError): void => {
       if (reply instanceof DcacheError || reply.type !== 'transaction') return;
-      const encodedReply = Buffer.from(reply.encodedReply ?? []).toString();
+      const encodedReply = Buffer.from(encodedReplyIn(reply)).toString();
       if (!encodedReply.startsWith(':')) this.fail(INVARIANT, `${name}: ${encodedReply}`);
       else if (Number(encodedReply.slice(1)) >= 55) this.reach.count('large collections changed or ended');
     };

@@ -133,7 +133,7 @@ export function commandsRequest(
 export function repliesIn(reply: KvReply): readonly unknown[] | undefined {
   if (reply.type === 'get') return [reply.value && toLatin1(reply.value)];
   assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'a program is answered with replies');
-  const replies = decodeReplies(reply.encodedReply);
+  const replies = decodeReplies(encodedReplyIn(reply));
   assert(typeof replies === 'object', 'a small transaction is executed');
   const text =
     'refused' in replies ? toLatin1(replies.refused) : `*${replies.length}\r\n${replies.map(toLatin1).join('')}`;

@@ -2,14 +2,13 @@
  * Sends the same seeded pipelines to a real Redis and to clusters of both modes, and compares every reply and the final contents. It fails
  * if redis-server is not installed. DIFFERENTIAL_SEEDS=A..B chooses other seeds.
  */
-import { NEWER_SERVERS, needsServer } from '../newer-servers.js';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
-import { RedisSocket, request } from '../../support/redis-socket.js';
+import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
 import { SHAPES, startUnhurried } from '../redis-cluster.js';
-import { comparableReplies } from './comparable-replies.js';
-import { type Words, Workload } from './workload.js';
+import { compareWorkload } from './compare-workload.js';
+import { Workload } from './workload.js';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 
 const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..12').split('..').map(Number);
 const SEEDS = Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, i) => FIRST_SEED + i);
@@ -23,13 +22,6 @@ beforeAll(async () => {
   redis = await startRedisServers(0, new AbortController().signal);
 });
 afterAll(() => redis?.stop());
-
-async function send(socket: RedisSocket, pipeline: readonly Words[]): Promise<readonly string[]> {
-  socket.send(Buffer.concat(pipeline.map((words) => request(...words.map((word) => Buffer.from(word, 'latin1'))))));
-  const replies: string[] = [];
-  while (replies.length < pipeline.length) replies.push(await socket.reply());
-  return replies;
-}
 
 describe.each(SHAPES)('in %s', (_, shape) => {
   let cluster: ProcessCluster;
@@ -57,21 +49,8 @@ describe.each(SHAPES)('in %s', (_, shape) => {
   }
 
   async function expectSameReplies(seed: number, workload: Workload, server: RedisServers | undefined): Promise<void> {
-    const reference = await RedisSocket.open(`127.0.0.1:${server?.ports[0]}`);
-    const ours = await RedisSocket.open(cluster.planOf(`n${1 + (Math.floor(seed / 2) % shape.nodes)}`).redis);
-    const compare = async (pipeline: readonly Words[]): Promise<void> => {
-      const [actual, expected] = await Promise.all([send(ours, pipeline), send(reference, pipeline)]);
-      expect(comparableReplies(pipeline, actual)).toEqual(comparableReplies(pipeline, expected));
-    };
-    try {
-      for (const socket of [reference, ours]) {
-        expect((await send(socket, workload.setup)).slice(1)).toEqual(['+OK\r\n', '+OK\r\n']);
-      }
-      for (let i = 0; i < PIPELINES_PER_SEED; i++) await compare(workload.nextPipeline());
-      await compare(workload.finalReads());
-    } finally {
-      reference.close();
-      ours.close();
-    }
+    const address = cluster.planOf(`n${1 + (Math.floor(seed / 2) % shape.nodes)}`).redis;
+    const pipelines = Array.from({ length: PIPELINES_PER_SEED }, () => workload.nextPipeline());
+    await compareWorkload(address, server, workload, pipelines);
   }
 });

@@ -55,10 +55,13 @@ export class Workload {
     return Array.from({ length: this.pick([1, 5, 30]) }, () => this.step()).flat();
   }
 
+  get keys(): readonly string[] {
+    return TYPES.flatMap((type) => Array.from({ length: KEYS_PER_TYPE }, (_, i) => `${this.tag}${type}${i}`));
+  }
+
   /** Commands that read everything that the workload can have written. */
   finalReads(): readonly Words[] {
-    const keys = TYPES.flatMap((type) => Array.from({ length: KEYS_PER_TYPE }, (_, i) => `${this.tag}${type}${i}`));
-    const reads = keys.flatMap((key): Words[] => [
+    const reads = this.keys.flatMap((key): Words[] => [
       ['PEXPIRETIME', key],
       ['GET', key],
       ['HGETALL', key],

@@ -5,6 +5,7 @@ import { RedisSocket } from '../../support/redis-socket.js';
 import { until } from '../../support/until.js';
 import { normalize, parse, type Parsed } from '../differential/comparable-replies.js';
 import type { Words } from '../differential/workload.js';
+import { besideWriter, idleWrite } from '../staging-cluster.js';
 import type { Case, Row } from './cases.js';
 import { LIBRARY, SCRIPT } from './rows.js';
 
@@ -18,6 +19,8 @@ export type Observation = Readonly<Record<Aspect, string>>;
 
 /** With this many connections the nodes batch their work, which saves most of their CPU time. */
 const CONCURRENT_ROWS = 100;
+/** A contending writer never pauses, so more of them would only slow down the rows. */
+const CONTENDED_ROWS = 8;
 /** Bounds the writes in flight, so that none reaches its deadline on a busy machine. */
 const SETUP_BATCH = 16;
 /** Fields of XINFO that depend on the clock or on the storage format. */
@@ -143,26 +146,33 @@ function batchesOf(cases: readonly Case[]): readonly (readonly Case[])[] {
   });
 }
 
-async function observeRow(socket: RedisSocket, log: EventLog, row: Row): Promise<readonly Observation[]> {
+async function observeRow(
+  socket: RedisSocket,
+  log: EventLog,
+  row: Row,
+  other: RedisSocket | undefined,
+): Promise<readonly Observation[]> {
   const { cases, tag, command } = row;
   const setup = cases.flatMap((each) => each.setup);
-  while (setup.length > 0) await send(socket, setup.splice(0, SETUP_BATCH));
+  while (setup.length > 0) await send(other ?? socket, setup.splice(0, SETUP_BATCH));
   await log.catchUp(socket, tag);
   for (const { prefix } of cases) log.take(prefix);
 
   const replies = new Map<Case, string>();
   for (const batch of batchesOf(cases)) {
-    const parsed = await send(
+    const sending = send(
       socket,
       batch.flatMap(({ pipeline }) => pipeline),
     );
+    const writes = batch.map(({ prefix }) => idleWrite(`${prefix}K`));
+    const parsed = await (other === undefined ? sending : besideWriter(other, writes, sending));
     for (const each of batch) replies.set(each, showReplies(row, each, parsed.splice(0, each.pipeline.length)));
   }
 
   // The reads come before the sentinel, because they make Redis delete a key whose expiry time has passed.
   const keys = (letter: string): readonly string[] => cases.map(({ prefix }) => prefix + letter);
-  const contents = [await inspect(socket, row, keys('K'))];
-  if (command.includes('O')) contents.push(await inspect(socket, row, keys('O')));
+  const contents = [await inspect(other ?? socket, row, keys('K'))];
+  if (command.includes('O')) contents.push(await inspect(other ?? socket, row, keys('O')));
   if (command[0] === 'MOVE' || command.includes('DB')) {
     await socket.ask('SELECT', '1');
     contents.push(await inspect(socket, row, keys('K')));
@@ -202,10 +212,12 @@ async function subscribe(subscriber: RedisSocket, addresses: readonly string[]):
 /**
  * Returns an observation for each case of each row.
  * @param addresses The Redis ports of all nodes, over which the rows are spread.
+ * @param writerAddress The port of a second client, which prepares and inspects the keys, and contends for them meanwhile.
  */
 export async function observe(
   addresses: readonly string[],
   rows: readonly Row[],
+  writerAddress?: string,
 ): Promise<ReadonlyMap<Row, readonly Observation[]>> {
   const observations = new Map<Row, readonly Observation[]>();
   const subscriber = await RedisSocket.open(addresses[0] ?? '');
@@ -216,10 +228,16 @@ export async function observe(
     const work = async (): Promise<void> => {
       for (const [i, row] of queue) {
         const socket = await RedisSocket.open(addresses[i % addresses.length] ?? '');
-        observations.set(row, await observeRow(socket, log, row).finally(() => socket.close()));
+        const other = writerAddress === undefined ? undefined : await RedisSocket.open(writerAddress);
+        try {
+          observations.set(row, await observeRow(socket, log, row, other));
+        } finally {
+          socket.close();
+          other?.close();
+        }
       }
     };
-    await Promise.all(Array.from({ length: CONCURRENT_ROWS }, work));
+    await Promise.all(Array.from({ length: writerAddress === undefined ? CONCURRENT_ROWS : CONTENDED_ROWS }, work));
     return observations;
   } finally {
     subscriber.close();

@@ -95,3 +95,13 @@ test('a lone command with several keys is one request in a transaction', async (
   expect(await exec('DEL a b')).toBe('*1 :2');
   expect(asked).toHaveLength(1);
 });
+
+test('a keyspace-wide command leaves the other commands in one request', async () => {
+  expect(await exec('DBSIZE', 'SET a 1', 'DBSIZE', 'SET b 1')).toBe('*4 :0 +OK :2 +OK');
+  expect(asked.map(({ type }) => type)).toEqual(['count', 'transaction', 'count']);
+});
+
+test('a flush divides a transaction into two requests', async () => {
+  expect(await exec('INCR a', 'INCR a', 'FLUSHDB', 'INCR a', 'INCR a')).toBe('*5 :1 :2 +OK :1 :2');
+  expect(asked.map(({ type }) => type)).toEqual(['transaction', 'flush', 'transaction']);
+});

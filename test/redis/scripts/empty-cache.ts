@@ -1,27 +1,32 @@
 /** Runs scripts on an initially empty cache that the test owns. */
+import { DcacheError } from '../../../src/base/errors.js';
+import { NULL_LOGGER } from '../../../src/base/log.js';
+import { finished } from '../../../src/base/paced.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
+import type { Bounds } from '../../../src/lua/machine.js';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import type { Protocol } from '../../../src/redis/resp/replies.js';
 import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
 import { encodeProgram, type ScriptScope } from '../../../src/redis/scripts/program.js';
 import { ScriptRunner } from '../../../src/redis/scripts/script-runner.js';
-import { COMMANDS } from '../../../src/redis/commands/command-table.js';
-import type { Protocol } from '../../../src/redis/resp/replies.js';
-import { DcacheError } from '../../../src/base/errors.js';
-import { NULL_LOGGER } from '../../../src/base/log.js';
-import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
-import type { Bounds } from '../../../src/lua/machine.js';
-import { isWrite, type KeyRequest, type KvReply, type KvRequest } from '../../../src/store/requests.js';
+import type { RemoteKeys } from '../../../src/store/overlay/overlay-key.js';
+import type { ReadKey } from '../../../src/store/overlay/transaction-overlay.js';
+import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
+import { isWrite, type KeyRequest, type KvReply, type KvRequest, type Script } from '../../../src/store/requests.js';
 import {
   asLongProgram,
   isLongScript,
   isScripted,
+  isStaged,
   type LongScript,
   type ScriptAnswer,
   type ScriptedTransaction,
 } from '../../../src/store/scripts.js';
-import type { ReadKey } from '../../../src/store/overlay/transaction-overlay.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
-import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
+import { splitStagedProgram } from '../../../src/store/staged/staged-program.js';
 import { KeyEventBuffer } from '../../../src/store/watch/key-event-buffer.js';
 import { KeyWatch } from '../../../src/store/watch/key-watch.js';
+import { applyBatch } from '../../support/apply-batch.js';
 
 export interface Call {
   readonly keys?: readonly string[];
@@ -58,6 +63,14 @@ export function longIncrement(): ScriptedTransaction {
 export function toldBy(reply: KvReply | undefined): string {
   return reply?.type === 'transaction' ? Buffer.from(reply.encodedReply ?? []).toString('latin1') : `${reply?.type}`;
 }
+
+const LOCAL_KEYS: RemoteKeys = {
+  random: Math.random,
+  isGuessing: () => false,
+  areTogether: () => true,
+  skewOf: () => 0,
+  takersOf: () => 0,
+};
 
 export class EmptyCache {
   readonly store: SegmentKvStore;
@@ -110,6 +123,7 @@ export class EmptyCache {
     const { store, nowMs } = this;
     const { requests } = request;
     store.advanceTime(nowMs);
+    if (isStaged(request)) return this.runStaged(request.script);
     const { encodedReply, isStopped, unchanged, requests: changes } = this.onDraft(request);
     const effects = { unchanged, requests: changes };
     if (!isStopped && effects.unchanged.length > 0) {
@@ -119,6 +133,19 @@ export class EmptyCache {
       if (reply.type !== 'transaction' || reply.replies === null) throw new Error('its keys are as it has seen them');
     }
     return { encodedReply };
+  }
+
+  /** Runs, stages and applies a batch as a Raft leader does, but at once and so without locks. */
+  private runStaged({ program: bytes, readsOnly }: Script): ScriptAnswer {
+    const { store, nowMs } = this;
+    const { keys, program } = finished(splitStagedProgram(bytes));
+    const staged = this.engine.openStaged({ program, readsOnly }, keys);
+    const slices = staged.run((part) => store.read(part, nowMs), nowMs, LOCAL_KEYS, this.isHere);
+    let slice = slices.next();
+    for (; slice.done !== true; slice = slices.next()) this.pauses++;
+    staged.end();
+    if (slice.value.writes.length > 0) applyBatch(store, slice.value, nowMs);
+    return slice.value;
   }
 
   get(key: string): string | null {

@@ -1,0 +1,34 @@
+/** Stages, commits and applies the effects of a staged program on a store. */
+import { PIECE_SIZES } from '../../src/actors/data/piece-sizes.js';
+import { fromLatin1 } from '../../src/base/bytes.js';
+import { DcacheError } from '../../src/base/errors.js';
+import { finished } from '../../src/base/paced.js';
+import type { StagedResult } from '../../src/store/scripts.js';
+import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
+import { type BatchEffects, planBatch } from '../../src/store/staged/plan-batch.js';
+
+/** @throws DcacheError if the store refuses a piece, in which case nothing is changed. */
+export function applyBatch(store: SegmentKvStore, result: StagedResult, nowMs: number): void {
+  const batch = 'batch';
+  const effects: BatchEffects = {
+    writes: result.writes,
+    events: result.events ?? [],
+    mayUseReserve: result.mayUseReserve === true,
+    growthBytes: [...result.growth].reduce((sum, { bytes }) => sum + bytes, 0),
+    stored(name) {
+      const key = fromLatin1(name);
+      const reply = store.read({ type: 'inspect', key }, nowMs);
+      return reply.type === 'inspect' && reply.found ? { ...reply, key, recreate: undefined } : undefined;
+    },
+  };
+  try {
+    for (const piece of finished(planBatch(effects, PIECE_SIZES))) {
+      const reply = store.apply({ type: 'stage', batch, piece });
+      if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+    }
+  } finally {
+    // A batch that lacks its last piece is aborted instead.
+    store.apply({ type: 'resolve', batch, commits: true });
+    while (!store.batches.isEmpty) store.apply({ type: 'step', batch });
+  }
+}
