@@ -24,7 +24,7 @@ export function applyBatch(store: SegmentKvStore, result: StagedResult, nowMs: n
   try {
     for (const piece of finished(planBatch(effects, PIECE_SIZES))) {
       const reply = store.apply({ type: 'stage', batch, piece });
-      if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
+      if (reply?.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     }
   } finally {
     // A batch that lacks its last piece is aborted instead.

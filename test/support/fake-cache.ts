@@ -1,12 +1,16 @@
 /** A fake node service whose replies the test supplies, for testing the listeners in front of it. */
-import { MetricsRecorder } from '../../src/metrics/recorder.js';
-import type { ClusterAdmin } from '../../src/service/cluster-admin.js';
+import { type KvPlane, RpcServer } from '../../src/actors/rpc-server.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
-import { RpcServer, type KvPlane } from '../../src/actors/rpc-server.js';
+import { FEATURE_VERSIONS } from '../../src/compat/features.js';
+import { MetricsRecorder } from '../../src/metrics/recorder.js';
 import type { Access } from '../../src/service/access.js';
-import { TopologyUpdates, type Topology } from '../../src/service/topology.js';
-import { raftTopology } from './topology.js';
+import type { ClusterAdmin } from '../../src/service/cluster-admin.js';
+import { type Topology, TopologyUpdates } from '../../src/service/topology.js';
 import { askBy, type Execute } from './callers.js';
+import { raftTopology } from './topology.js';
+
+/** The last cluster version in which large requests take the routes of src/redis/fallback/. */
+export const UNSTAGED_VERSION: number = FEATURE_VERSIONS.stagedBatches - 1;
 
 /** Counts who listens: each session does. */
 class CountedNews extends TopologyUpdates {

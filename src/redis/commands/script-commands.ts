@@ -32,7 +32,7 @@ import { forEachKey } from '../exec/multi-key.js';
 import { inSharedSlices } from '../exec/pacing.js';
 import { failureReply } from '../resp/error-replies.js';
 import { errorReply, isWritten, OK, type Reply } from '../resp/replies.js';
-import { makeLists, wantedLists } from '../scripts/key-lists.js';
+import { makeLists, type WantedList, wantedLists } from '../scripts/key-lists.js';
 import { type KeylessOutcome, runKeylessSliced, tryRunKeyless } from '../scripts/keyless-run.js';
 import { killScripts } from '../scripts/kill-scripts.js';
 import { encodeProgram, type KeyList, listedScript, type ScriptScope, textOf } from '../scripts/program.js';
@@ -104,8 +104,13 @@ interface Call {
   readonly unstorable: ScriptScope['unstorable'];
   readonly args: readonly Buffer[];
   readonly readsOnly: boolean;
-  /** The key lists that the script requested with KEYS in earlier runs, and the number of those runs. */
-  readonly listed?: { readonly lists: readonly KeyList[]; readonly runs: number };
+  readonly listed?: ListedKeys | undefined;
+}
+
+/** The key lists that a program requested with KEYS in earlier runs, and the number of those runs. */
+export interface ListedKeys {
+  readonly lists: readonly KeyList[];
+  readonly runs: number;
 }
 
 function callOf(client: RedisClient, args: readonly Buffer[], isReadOnly: boolean): Call {
@@ -197,13 +202,14 @@ export async function listedEval(
   client: RedisClient,
   { command, args }: QueuedCommand,
   database: number,
+  listed: ListedKeys | undefined,
 ): Promise<ListedCall> {
   if (command.name.startsWith('fcall')) {
     await client.node.functions.parsing();
     const { call, text } = functionCall(client, args, command.name.endsWith('_ro'));
-    return listedCall({ ...call, database }, text);
+    return listedCall({ ...call, database, listed }, text);
   }
-  const call = { ...callOf(client, args, command.name.endsWith('_ro')), database };
+  const call = { ...callOf(client, args, command.name.endsWith('_ro')), database, listed };
   const { texts } = client.node.scripts;
   const digest = command.name.startsWith('evalsha') ? digestOf(arg(args, 0)) : texts.add(arg(args, 0));
   const text = texts.find(digest) ?? (await findElsewhere(client, digest));
@@ -283,19 +289,24 @@ const MOST_RUNS = 16;
 function withLists(call: Call, text: Buffer, encodedReply: Uint8Array, ask?: Ask): Uint8Array | Promise<Uint8Array> {
   const wanted = wantedLists(encodedReply);
   if (wanted === undefined) return encodedReply;
-  const { client, listed: { lists: before, runs } = { lists: [], runs: 0 } } = call;
+  const again = async (askNow: Ask): Promise<Uint8Array> =>
+    execute({ ...call, listed: await listKeys(call.client, wanted, call.listed) }, text, askNow);
+  return ask === undefined ? call.client.requests.alone(again) : again(ask);
+}
+
+/** Returns the key lists for the next run of a program. */
+export async function listKeys(
+  client: RedisClient,
+  wanted: readonly WantedList[],
+  { lists, runs }: ListedKeys = { lists: [], runs: 0 },
+): Promise<ListedKeys> {
   if (runs === MOST_RUNS)
     throw new CommandError('ERR the script keeps calling KEYS with new patterns; nothing was changed');
-  const again = async (askNow: Ask): Promise<Uint8Array> => {
-    const lists = await makeLists(
-      before,
-      wanted,
-      (database, prefix) => client.keys(database, prefix),
-      client.node.service.features,
-    );
-    return execute({ ...call, listed: { lists, runs: runs + 1 } }, text, askNow);
+  const { features } = client.node.service;
+  return {
+    lists: await makeLists(lists, wanted, (database, prefix) => client.keys(database, prefix), features),
+    runs: runs + 1,
   };
-  return ask === undefined ? client.requests.alone(again) : again(ask);
 }
 
 interface TextFacts {

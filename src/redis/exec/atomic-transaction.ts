@@ -4,14 +4,22 @@ import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
-import { type ListedCall, listedEval, listedKeyBuilder, publishAndReply } from '../commands/script-commands.js';
+import {
+  type ListedCall,
+  listedEval,
+  listedKeyBuilder,
+  type ListedKeys,
+  listKeys,
+  publishAndReply,
+} from '../commands/script-commands.js';
 import { type Retries, retriesFor } from '../fallback/index.js';
 import { failureReply } from '../resp/error-replies.js';
 import { isWritten, type Reply } from '../resp/replies.js';
+import { wantedLists } from '../scripts/key-lists.js';
 import { textOf, type WatchedKey } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import { executeAtomically } from './atomic-program.js';
-import { canBeAtomic } from './atomicity.js';
+import { canBeAtomic, spansPartitions } from './atomicity.js';
 import { CommandError } from './command.js';
 import { isOnFields } from './command-call.js';
 import { databaseBehind } from './database-number.js';
@@ -22,7 +30,7 @@ import { isTooLarge } from './program-request.js';
 import { isEval, usesKeys, writes } from './queued-commands.js';
 import { NoMemoryToStage } from './staged-request.js';
 import { argumentBytes, elementsAmong, exceeds, needsStaging } from './unit-size.js';
-import { routingKeys } from './unstorable-keys.js';
+import { ANY_KEY, routingKeys } from './unstorable-keys.js';
 
 const loadsScript = ({ command, args }: QueuedCommand): boolean =>
   command.name === 'script' && args[0]?.toString().toLowerCase() === 'load';
@@ -58,10 +66,11 @@ export async function tryAtomically(
   client: RedisClient,
   queued: readonly QueuedCommand[],
   watched: readonly WatchedKey[],
+  keyLists?: ListedKeys,
 ): Promise<Outcome | undefined> {
   const { features } = client.node.service;
   if (!features.transactions || !queued.some(usesKeys)) return undefined;
-  const steps = await stepsOf(client, queued);
+  const steps = await stepsOf(client, queued, keyLists);
   if (steps === undefined) return undefined;
   const unit = await new Pace().through(unitOf(client, steps, watched));
   if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
@@ -73,7 +82,12 @@ export async function tryAtomically(
     const isForSize = features.stagedBatches && (isTooLarge(error) || error instanceof NoMemoryToStage);
     return { refusal: failureReply(error, !unit.readsOnly), isForSize };
   }
-  return typeof outcome === 'string' || 'refusal' in outcome ? outcome : repliesOf(client, steps, outcome);
+  if (typeof outcome === 'string') return outcome;
+  if (!('refusal' in outcome)) return repliesOf(client, steps, outcome);
+  const wanted = isWritten(outcome.refusal) ? wantedLists(outcome.refusal.bytes) : undefined;
+  return wanted === undefined
+    ? outcome
+    : tryAtomically(client, queued, watched, await listKeys(client, wanted, keyLists));
 }
 
 function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly WatchedKey[]): Paced<Unit> {
@@ -89,6 +103,8 @@ function* unitOf(client: RedisClient, steps: readonly Step[], watched: readonly 
     bytes += argumentBytes(listed?.words ?? queued.args);
     readsOnly &&= !writes(queued) && listed?.readsOnly !== false;
   });
+  // Scripts that declare no keys may still find some with KEYS.
+  if (keys.length === 0 && client.node.service.features.stagedBatches && spansPartitions(client)) keys.push(ANY_KEY);
   const isStaged = needsStaging(client, { items: Math.max(keys.length, sent.length), elements, bytes });
   return { sent, watched, keys: routingKeys(isStaged ? yield* distinctKeys(keys) : keys), bytes, readsOnly, isStaged };
 }
@@ -151,7 +167,11 @@ async function tryDirect({ node }: RedisClient, ask: Ask, { sent, watched, keys 
 }
 
 /** Returns undefined if the commands include a script that some node of the cluster cannot run within a transaction. */
-async function stepsOf(client: RedisClient, all: readonly QueuedCommand[]): Promise<readonly Step[] | undefined> {
+async function stepsOf(
+  client: RedisClient,
+  all: readonly QueuedCommand[],
+  keyLists: ListedKeys | undefined,
+): Promise<readonly Step[] | undefined> {
   const listsScripts = client.node.service.features.scriptsInTransactions;
   const steps: Step[] = [];
   const pace = new Pace();
@@ -165,7 +185,7 @@ async function stepsOf(client: RedisClient, all: readonly QueuedCommand[]): Prom
     if (loadsScript(queued)) await client.run(queued);
     try {
       let listed = listsScripts && command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
-      if (isEval(queued)) listed = await listedEval(client, queued, database);
+      if (isEval(queued)) listed = await listedEval(client, queued, database, keyLists);
       if (listed !== undefined) steps.push({ queued, keys: listed.keys, listed });
       else
         steps.push(

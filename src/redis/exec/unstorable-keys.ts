@@ -10,7 +10,7 @@ import type { KeyRequest } from '../../store/requests.js';
 import type { CommandFacts } from './command-facts.js';
 
 /** Commands that name no storable key can run anywhere, and run where this one is. */
-const ANY_KEY = Buffer.from('-');
+export const ANY_KEY = Buffer.from('-');
 const MOVING_COMMANDS = new Set(['rename', 'renamenx', 'move', 'smove']);
 
 /**

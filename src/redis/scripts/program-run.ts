@@ -117,9 +117,9 @@ export class ProgramRun {
     };
   }
 
-  /** @throws CommandError if a script within a command list has called KEYS. */
+  /** @throws CommandError if a script within a command list has called KEYS before cluster version 10. */
   endListedScript(): void {
-    if (this.lists === undefined) return;
+    if (this.lists === undefined || this.features.stagedBatches) return;
     this.lists = undefined;
     throw new CommandError('after WATCH a script cannot call KEYS');
   }

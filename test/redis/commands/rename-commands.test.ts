@@ -2,17 +2,18 @@
  * Tests RENAME, RENAMENX and COPY where they take several steps: for keys in different hash slots, and for large
  * values.
  */
-import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { encodeReplies } from '../../../src/redis/scripts/program.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import type { User } from '../../../src/cluster/users/users.js';
+import { FEATURE_VERSIONS } from '../../../src/compat/features.js';
+import { encodeReplies } from '../../../src/redis/scripts/program.js';
 import { Access } from '../../../src/service/access.js';
 import { isWrite, type KvReply, type KvRequest, type WriteRequest } from '../../../src/store/requests.js';
 import { isScripted } from '../../../src/store/scripts.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
+import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
-import { request, type RedisSocket } from '../../support/redis-socket.js';
+import { type RedisSocket, request } from '../../support/redis-socket.js';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 
 let store: SegmentKvStore;
 let port: FakeRedisPort;
@@ -51,6 +52,7 @@ beforeEach(async () => {
   access = new Access();
   store.advanceTime(1_000);
   port = await FakeRedisPort.open((request) => Promise.resolve().then(() => answer(request)), access);
+  port.cache.clusterVersion = UNSTAGED_VERSION;
   client = await port.connect();
 });
 afterEach(() => port.close());

@@ -47,6 +47,7 @@ describe.each<[string, readonly string[], string | RegExp]>([
   ['FLUSHDB', ['SET b 1', 'FLUSHDB', 'SET a 1', 'DBSIZE'], '*4 +OK +OK +OK :1'],
   ['a script without keys', ['SET a 1', 'EVAL return(7) 0'], '*2 +OK :7'],
   ['a script with an undeclared key', ['SET a 1', "EVAL return(redis.call('INCR','a')) 0"], '*2 +OK :2'],
+  ['a script that calls KEYS', ['SET a 1', "EVAL return(#redis.call('KEYS','*')) 0"], '*2 +OK :2'],
   ['only a script with an undeclared key', ["EVAL return(redis.call('INCR','a')) 0"], '*1 :1'],
 ])('after WATCH, a transaction with %s', (_, lines, expected) => {
   beforeEach(async () => {

@@ -90,7 +90,7 @@ describe('what nobody can go on from is refused', () => {
     ['*x\r\n', 'invalid multibulk length'],
     ['*\r\n', 'invalid multibulk length'],
     ['*1\rx', 'invalid multibulk length'],
-    ['*1048577\r\n', 'invalid multibulk length'],
+    [`*${LIMITS.maxRedisArguments + 1}\r\n`, 'invalid multibulk length'],
     [`*${'9'.repeat(40)}`, 'invalid multibulk length'],
     ['*1\r\n+OK\r\n', "expected '$', got '+'"],
     ['*1\r\n$-1\r\n', 'invalid bulk length'],

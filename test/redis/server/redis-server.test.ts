@@ -1,12 +1,13 @@
 /** Tests connections to the Redis port, in front of a fake cache that replies when the test tells it to. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
-import type { KeyReply, KvReply, KvRequest } from '../../../src/store/requests.js';
-import { SLOW_MS } from '../../../src/reports/activity/slow-requests.js';
 import { encodeDump } from '../../../src/redis/dump/dump-format.js';
 import type { SlotOwners } from '../../../src/redis/server/slot-owners.js';
+import { SLOW_MS } from '../../../src/reports/activity/slow-requests.js';
+import type { KeyReply, KvReply, KvRequest } from '../../../src/store/requests.js';
+import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
-import { request, type RedisSocket } from '../../support/redis-socket.js';
+import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { waitFor } from '../../support/wait-for.js';
 
 interface Asked {
@@ -100,6 +101,7 @@ describe('a pipeline', () => {
   });
 
   test('waits with a key while a large dump for it is read', async () => {
+    port.cache.clusterVersion = UNSTAGED_VERSION;
     const dump = encodeDump(Buffer.alloc(9_000_000, 'v'));
     client.send(Buffer.concat([request('RESTORE', 'a', '0', dump), request('GET', 'a'), request('GET', 'b')]));
     await arrived(2);
@@ -135,6 +137,7 @@ describe('a pipeline', () => {
 });
 
 test('an MGET whose values are more than may be is refused before all of them have been read', async () => {
+  port.cache.clusterVersion = UNSTAGED_VERSION;
   const value = new Uint8Array(1024 * 1024);
   const large = await FakeRedisPort.open((one) => {
     asked.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });

@@ -7,6 +7,7 @@ import { failureReply } from '../../../src/redis/resp/error-replies.js';
 import { writtenReply } from '../../../src/redis/resp/replies.js';
 import type { Ask } from '../../../src/service/ask.js';
 import { isWrite, type KvRequest } from '../../../src/store/requests.js';
+import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { CommandsOnAStore } from '../collections/commands-on-a-store.js';
 
 let store: CommandsOnAStore;
@@ -14,6 +15,7 @@ let asked: KvRequest[];
 
 beforeEach(() => {
   [store, asked] = [new CommandsOnAStore(), []];
+  store.cache.clusterVersion = UNSTAGED_VERSION;
   store.cache.store.advanceTime(store.cache.nowMs);
   for (const line of [
     'rpush ids 1 2 3',
