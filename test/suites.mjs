@@ -75,6 +75,7 @@ export const LONG = [
   'redis-clients/replies',
   'redis-clients/sentinel-clients',
   'redis-clients/transactions',
+  'redis-clients/woken-clients',
   'redis-clients/write-order',
   'redis/collections/backlog',
   'redis/collections/large-collections',

@@ -14,6 +14,7 @@ import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../
 import type { ReadKey } from '../../store/overlay/overlay-key.js';
 import type { FieldReader, KeyEvent, Script } from '../../store/requests.js';
 import { KeyNeeded, type LoneResult } from '../../store/scripts.js';
+import { KeyWatch } from '../../store/watch/key-watch.js';
 import { ROOT_NAME } from '../../types/tree-root.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
 import {
@@ -25,6 +26,7 @@ import {
   type WatchedKey,
 } from '../scripts/program.js';
 import { encodeBatch, encodeBatchResults } from '../scripts/program-batch.js';
+import { withWokenKeys } from '../scripts/woken-keys.js';
 import type { BranchCache } from './branch-cache.js';
 import { type Command, hasArity } from './command.js';
 import { type CommandContext, isPaced } from './handler.js';
@@ -123,6 +125,7 @@ export interface LoneSetting {
   readonly nowMs: number;
   readonly features: Features;
   readonly wantsEvents: boolean;
+  readonly watch?: Pick<KeyWatch, 'takersOf'> | undefined;
   /** It is given only for a read-only command. */
   readonly branchCache?: BranchCache | undefined;
 }
@@ -152,7 +155,15 @@ export function executeLone(
     return undefined;
   }
   // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
-  return { encodedReply: isLocal ? reply : encodeReplies([reply]), write: context.write, events: context.events };
+  const result = isLocal ? reply : encodeReplies([reply]);
+  const { write, events } = context;
+  const hasTakers = write !== undefined && setting.features.stagedBatches && (setting.watch?.takersOf(key) ?? 0) > 0;
+  const wakes = hasTakers && (call instanceof LoneBatch ? call.commands.some(isPush) : isPush(call));
+  return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
+}
+
+function isPush({ command: { group, flags } }: LoneCommand): boolean {
+  return group !== 'stream' && flags.includes('denyoom');
 }
 
 /** It is thrown often enough that a stack trace would cost more than the command. */

@@ -13,7 +13,7 @@ import type { Ask, KvAnswer } from '../../service/ask.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import { isWrite, type KeyRequest, type KvRequest } from '../../store/requests.js';
-import type { FastRequest, ScriptedTransaction } from '../../store/scripts.js';
+import { type FastRequest, isScripted, type ScriptedTransaction } from '../../store/scripts.js';
 import { keyHash, KeyOrder, type Touch } from './key-order.js';
 import { answerForUnstorable } from './unstorable-keys.js';
 import { type AccessKind, type Gated, type Generation, WriteOrder } from './write-order.js';
@@ -129,6 +129,7 @@ class Job implements Gated {
 export class OrderedRequests {
   private readonly service: RpcServer;
   private readonly authContext: AuthContext;
+  private readonly untilServed: ((answer: KvAnswer) => Promise<unknown> | undefined) | undefined;
   private readonly keyOrder = new KeyOrder();
   private readonly writeOrder = new WriteOrder<Job>();
   /** The batches that have not started and are the last work for a key, by the key's hash. */
@@ -140,7 +141,9 @@ export class OrderedRequests {
   /** The number of partitions, 1 in raft mode, or 0 while it is unknown. It never changes afterwards. */
   private lanes = 0;
 
-  constructor(service: RpcServer, authContext: AuthContext) {
+  /** @param untilServed See `RedisClient`. */
+  constructor(service: RpcServer, authContext: AuthContext, untilServed?: OrderedRequests['untilServed']) {
+    this.untilServed = untilServed;
     this.service = service;
     this.authContext = authContext;
   }
@@ -381,7 +384,9 @@ export class OrderedRequests {
   /** Sends a request of work that has already passed the ordering. */
   readonly askImmediately: Ask = (request) => {
     if (!('key' in request) || request.type === 'transaction' || isStorableKey(request.key)) {
-      return this.service.executeWithRetry(this.authContext, request);
+      const answered = this.service.executeWithRetry(this.authContext, request);
+      if (!isScripted(request) || request.script.readsOnly) return answered;
+      return answered.then((answer) => this.untilServed?.(answer)?.then(() => answer) ?? answer);
     }
     return new Promise((resolve) => resolve(answerForUnstorable(request)));
   };

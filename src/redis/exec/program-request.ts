@@ -5,6 +5,7 @@ import type { Ask, KvAnswer } from '../../service/ask.js';
 import type { KeyRequest, Script } from '../../store/requests.js';
 import type { ScriptedTransaction } from '../../store/scripts.js';
 import { isTooMuch } from '../scripts/program.js';
+import { splitWokenKeys } from '../scripts/woken-keys.js';
 
 /**
  * Runs a program once, and returns its encoded result.
@@ -24,7 +25,8 @@ export function requestFor(keys: readonly Uint8Array[], script: Script): Scripte
 }
 
 export function encodedReplyIn(answer: KvAnswer): Uint8Array {
-  if (answer.type === 'transaction' && answer.encodedReply !== undefined) return answer.encodedReply;
+  if (answer.type === 'transaction' && answer.encodedReply !== undefined)
+    return splitWokenKeys(answer.encodedReply)?.result ?? answer.encodedReply;
   throw new DcacheError('INTERNAL', 'the reply to a script has no result');
 }
 

@@ -21,6 +21,7 @@ import { MemoryClaim } from './memory-claim.js';
 import { encodeLimitUnused, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
 import type { PublishedMessage } from './published.js';
 import type { ScriptLog } from './redis-library.js';
+import { withWokenKeys } from './woken-keys.js';
 
 /** What all programs on a node share. */
 export interface EngineDeps {
@@ -55,6 +56,8 @@ export class ProgramRun {
   private readonly claim = new MemoryClaim();
   /** The key lists of the running script, set once it has called KEYS. */
   private lists: KeyLists | undefined;
+  /** The keys to which the program has pushed while clients are blocked on them. */
+  private woken: Set<Uint8Array> | undefined;
 
   constructor(engine: EngineDeps, overlay: TransactionOverlay, isHere = ALL_LOCAL) {
     this.engine = engine;
@@ -65,7 +68,12 @@ export class ProgramRun {
     overlay.allowsCompactTrees = this.features.compactTrees;
     overlay.allowsLargeElements = this.features.largeElements;
     overlay.allowsLongStrings = this.features.longStrings;
+    overlay.onPushed = this.features.stagedBatches ? (key) => this.onPushed(key) : undefined;
     overlay.beginRequest();
+  }
+
+  private onPushed(key: Uint8Array): void {
+    if (((this.overlay.remote ?? this.engine.watch)?.takersOf(key) ?? 0) > 0) (this.woken ??= new Set()).add(key);
   }
 
   listDeps({ declared, readsOnly }: Access, meter: Meter): ExecutorDeps {
@@ -136,10 +144,11 @@ export class ProgramRun {
     const { limit, isReached, largest } = this.quota;
     // A delivery limit that cut nothing short cannot have helped, so the sender learns which one might.
     const isLimitUnused = limit !== Infinity && !isReached;
-    const { encodedReply, isStopped } = this.unlessWanting(
+    const { encodedReply: result, isStopped } = this.unlessWanting(
       isLimitUnused ? { encodedReply: encodeLimitUnused(largest), isStopped: true } : answer,
     );
-    const { events } = this;
+    const { events, woken } = this;
+    const encodedReply = woken === undefined || isStopped ? result : withWokenKeys(result, woken);
     if (!this.claim.mayUseReserve || !this.features.deliveryLimits) return { encodedReply, isStopped, events };
     return { encodedReply, isStopped, events, mayUseReserve: true };
   }

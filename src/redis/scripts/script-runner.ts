@@ -82,6 +82,7 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
       nowMs,
       features: this.features,
       wantsEvents: this.watch?.wantsEvents === true,
+      watch: this.watch,
       branchCache: script.readsOnly ? this.branchCache : undefined,
     });
   }

@@ -9,6 +9,7 @@ import { DEFAULT_USER } from '../../cluster/users/users.js';
 import type { Subject } from '../../links/pubsub/channels.js';
 import type { PubSub } from '../../links/pubsub/pubsub.js';
 import type { AuthContext } from '../../service/access.js';
+import type { KvAnswer } from '../../service/ask.js';
 import type { LiveSettings } from '../../service/live-settings.js';
 import type { NumberedPage } from '../../service/numbered-scan.js';
 import type { Tracker } from '../../service/tracking/tracked-keys.js';
@@ -23,6 +24,7 @@ import type { Libraries } from '../functions/library.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import type { WatchedKey } from '../scripts/program.js';
 import type { ScriptTexts } from '../scripts/script-texts.js';
+import { splitWokenKeys } from '../scripts/woken-keys.js';
 import type { ClientPause } from './client-pause.js';
 import type { CommandStats } from './command-stats.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
@@ -185,7 +187,14 @@ export class RedisClient {
     this.others = parts.others;
     this.stats = parts.stats;
     this.authContext = parts.authContext;
-    this.requests = new OrderedRequests(parts.node.service, parts.authContext);
+    this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
+  }
+
+  /** Waits until the blocked clients that a program has woken are served. Returns undefined if it has woken none. */
+  untilServed(answer: KvAnswer): Promise<unknown> | undefined {
+    const woken =
+      answer.type === 'transaction' ? answer.encodedReply && splitWokenKeys(answer.encodedReply) : undefined;
+    return woken && this.node.pubSub.waits.untilServed(woken.keys, this.wait);
   }
 
   /**

@@ -82,7 +82,11 @@ export class ReplySlot extends InOrder {
     } catch (error) {
       reply = this.connection.failure(command, error);
     }
-    if (reply !== undefined) return this.finish(reply);
+    if (reply !== undefined) {
+      const served =
+        lone === undefined || outcome instanceof DcacheError ? undefined : this.connection.client.untilServed(outcome);
+      return served === undefined ? this.finish(reply) : void served.then(() => this.finish(reply));
+    }
     assert(lone !== undefined, 'only a program is sent again');
     // The store may be in the middle of an operation.
     void Promise.resolve()

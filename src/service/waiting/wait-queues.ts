@@ -29,6 +29,12 @@ export interface Ticket {
   readonly isBack: boolean;
 }
 
+/**
+ * The kind of a ticket that joins no queue. It is answered once the clients that pop from its key have been served. From
+ * cluster version 10 on.
+ */
+export const PUSHER = 'pusher';
+
 /** A node's wait queues as one node reaches them over one link. Calls arrive in order. */
 export interface WaitQueueOwner {
   /**
@@ -46,6 +52,19 @@ export interface WaitQueueOwner {
 const TURN_MS = 1_000;
 /** The time within which all nodes learn of a failover. */
 const GATHERING_MS = 100;
+
+/**
+ * Further pushes to a key are answered at once. A queue serves one client at a time, so holding all producers would
+ * limit them to that rate, whereas consumers work off a backlog in parallel.
+ */
+const MAX_HELD_PUSHES = 4;
+
+interface HeldPush {
+  /** The numbers of the first wake-up that sees the push, and of the one by which all its waiters have had one. */
+  readonly firstTurn: number;
+  readonly lastTurn: number;
+  readonly release: () => void;
+}
 
 interface QueueEntry {
   readonly line: Line;
@@ -81,7 +100,7 @@ export class WaitQueues {
       place?.line.remove(place);
       onHeard();
     };
-    const untilTurn = (ticket: Ticket): Promise<boolean> =>
+    const join = (ticket: Ticket): Promise<boolean> =>
       new Promise((call) => {
         const known = places.get(ticket.id);
         const place = known ?? { line: this.lineFor(ticket), sinceMs: ticket.sinceMs, from, call };
@@ -91,11 +110,18 @@ export class WaitQueues {
         else place.line.onFoundNothing(place);
         onHeard();
       });
+    const untilTurn = (ticket: Ticket): Promise<boolean> =>
+      ticket.kind === PUSHER ? this.untilServed(ticket.key) : join(ticket);
     return { untilTurn, leave, close: () => [...places.keys()].forEach(leave) };
   }
 
+  private async untilServed(key: Uint8Array): Promise<boolean> {
+    for (const kind of ['list', 'zset']) await this.shared.get(lineName(kind, key))?.holdPush();
+    return false;
+  }
+
   private lineFor({ key, kind }: Ticket): Line {
-    const name = `${kind.length} ${kind}${toLatin1(key)}`;
+    const name = lineName(kind, key);
     const known = this.shared.get(name);
     if (known !== undefined) return known;
     const line = new Line(this.scheduler, kind !== '', () => {
@@ -106,6 +132,10 @@ export class WaitQueues {
     if (kind !== '') this.shared.set(name, line);
     return line;
   }
+}
+
+function lineName(kind: string, key: Uint8Array): string {
+  return `${kind.length} ${kind}${toLatin1(key)}`;
 }
 
 class Line implements KeyWatcher {
@@ -121,6 +151,9 @@ class Line implements KeyWatcher {
    * that are still rejoining.
    */
   private hold: { readonly place: QueueEntry | undefined; readonly cancel: () => void } | undefined;
+  /** The number of wake-ups so far. */
+  private turns = 0;
+  private readonly pushes = new Set<HeldPush>();
 
   constructor(scheduler: Scheduler, takes: boolean, onEmpty: () => void) {
     this.scheduler = scheduler;
@@ -145,8 +178,20 @@ class Line implements KeyWatcher {
     this.onChanged();
   }
 
+  /** Resolves when a later wake-up has found nothing, or each of the present waiters has been woken. */
+  holdPush(): Promise<void> | undefined {
+    const { turns, places, pushes } = this;
+    if (pushes.size === MAX_HELD_PUSHES) return undefined;
+    // A cross-partition transaction may be answered before it changes the key. The woken client waits for its lock.
+    this.onChanged();
+    return new Promise((release) => pushes.add({ firstTurn: turns + 1, lastTurn: turns + places.length, release }));
+  }
+
   onFoundNothing(place: QueueEntry): void {
-    if (this.hold?.place === place) this.endHold();
+    if (this.hold?.place === place) {
+      this.endHold();
+      this.releasePushes(({ firstTurn }) => firstTurn <= this.turns);
+    }
     this.maybeWakeWaiter();
   }
 
@@ -155,6 +200,7 @@ class Line implements KeyWatcher {
     place.call?.(false);
     if (this.places.length === 0) {
       this.endHold();
+      this.releasePushes(() => true);
       this.onEmpty();
     } else if (this.hold?.place === place) this.passOn();
   }
@@ -162,7 +208,8 @@ class Line implements KeyWatcher {
   private maybeWakeWaiter(): void {
     if (!this.isDue || this.hold !== undefined) return;
     const place = this.places.find(({ call, from }) => call !== undefined && !from.isLate);
-    if (place === undefined) return;
+    if (place === undefined) return this.releasePushes(() => true);
+    this.turns++;
     this.isDue = false;
     this.holdFor(place, TURN_MS);
     place.call?.(true);
@@ -180,7 +227,12 @@ class Line implements KeyWatcher {
   /** Wakes the next waiter, since no waiter has reported that the key is empty. */
   private passOn(): void {
     this.endHold();
+    this.releasePushes(({ lastTurn }) => lastTurn <= this.turns);
     this.onChanged();
+  }
+
+  private releasePushes(isServed: (push: HeldPush) => boolean): void {
+    for (const push of this.pushes) if (isServed(push) && this.pushes.delete(push)) push.release();
   }
 
   private endHold(): void {

@@ -4,8 +4,9 @@
  * with its original start time. There is no polling.
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
+import { bytesEqual } from '../../base/bytes.js';
 import { leaderOfKey, type Topology, type TopologyUpdates } from '../topology.js';
-import type { WaitQueueOwner, Ticket } from './wait-queues.js';
+import { PUSHER, type Ticket, type WaitQueueOwner } from './wait-queues.js';
 
 /** The result of an attempt. `unsure` means that the key could not be queried and nothing was popped. */
 export type Finding<Result> = { readonly result: Result } | 'nothing' | 'unsure';
@@ -33,6 +34,10 @@ const PAUSE_MS = 100;
  * may be working.
  */
 const PAUSES_WITHOUT_LINE = 30;
+/** The longest that a push waits for the clients that it has woken. */
+const MAX_PUSH_DELAY_MS = 1_000;
+/** The same for the push of a woken BLMOVE. It keeps its wake-up meanwhile, so this ends a cycle of such clients. */
+const MAX_MOVE_DELAY_MS = 250;
 
 /**
  * The state of one wait for one of its keys at one node. Any continuation that resumes after it is over does nothing.
@@ -65,6 +70,31 @@ export class Waits {
     const stands = keys.map((key) => this.join(wait, { key, kind, sinceMs, isBack: false }));
     this.stands.set(wait, stands);
     return wait;
+  }
+
+  /**
+   * Resolves once the clients blocked on these keys have taken what was pushed to them, or after a timeout.
+   * @param own The wait of the client that has pushed, if it is blocked itself.
+   */
+  async untilServed(keys: readonly Uint8Array[], own?: Wait<unknown>): Promise<void> {
+    const { keeperAt, scheduler } = this.deps;
+    const ownStands = (own && this.stands.get(own)) ?? [];
+    const served = keys
+      .filter((key) => !ownStands.some(({ ticket }) => bytesEqual(ticket.key, key)))
+      .flatMap(
+        (key) =>
+          keeperAt(this.leaderOf(key))?.untilTurn({
+            id: ++this.lastId,
+            key,
+            kind: PUSHER,
+            sinceMs: 0,
+            isBack: false,
+          }) ?? [],
+      );
+    await new Promise<void>((resolve) => {
+      const cancel = scheduler.after(own === undefined ? MAX_PUSH_DELAY_MS : MAX_MOVE_DELAY_MS, resolve);
+      void Promise.all(served).then(cancel).then(resolve);
+    });
   }
 
   private onTopology(): void {

@@ -40,6 +40,8 @@ export class TransactionOverlay implements CollectionHost {
   /** Is charged for each field of an open collection that is read or written. */
   meter: { onBytes(bytes: number, fields: number): void } | undefined;
   listener: KeyListener | undefined;
+  /** Called after a write that leaves a list or sorted set larger than it is in the store. */
+  onPushed: ((key: Uint8Array) => void) | undefined;
   /** See `CollectionFields`. */
   allowsCompactTrees = false;
   allowsLargeElements = false;
@@ -152,6 +154,11 @@ export class TransactionOverlay implements CollectionHost {
     if (fields.fieldCount === 0) key.delete();
     else if (key.content === undefined) key.put(key.seen.key, fields, Infinity);
     key.endWrite();
+    this.maybeReportPush(key);
+  }
+
+  private maybeReportPush({ fields, seen: { key }, valueBytes, storedBytes }: OverlayKey): void {
+    if ((fields?.of === 'list' || fields?.of === 'zset') && key.length + valueBytes > storedBytes) this.onPushed?.(key);
   }
 
   /** Undoes the changes to open collections that the last command has not saved. */
@@ -342,6 +349,7 @@ export class TransactionOverlay implements CollectionHost {
     const version = to.put(key, fields, expiresAtMs);
     from.endWrite();
     to.endWrite();
+    this.maybeReportPush(to);
     return { type: 'change-hash', count: 0, value: null, version };
   }
 

@@ -21,7 +21,7 @@ class FakeNode {
   readonly lines = new WaitQueues(this.watch, scheduler);
   private leader = 'a';
   private readonly topology = new TopologyUpdates(() => raftTopology([], this.leader));
-  private readonly waits = new Waits({
+  readonly waits = new Waits({
     topology: this.topology,
     scheduler,
     keeperAt: (address) => {
@@ -155,4 +155,30 @@ test('a client that reaches no line at all tries every few seconds', async () =>
   await a.push();
   await scheduler.advance(3_000);
   expect(served).toEqual(['alone']);
+});
+
+/** Pushes through another node than the primary, and records when the push is answered. */
+function pushAndWait(count: number): Promise<void> {
+  elements += count;
+  void b.waits.untilServed([KEY]).then(() => served.push('push'));
+  return scheduler.settle();
+}
+
+test.each([
+  [1, ['0', 'push']],
+  [2, ['0', '1', 'push']],
+  [3, ['0', '1', 'push']],
+])('a push of %i elements is answered after the clients that it wakes', async (count, order) => {
+  for (const [i, node] of [c, a].entries()) await node.wait(`${i}`);
+  await pushAndWait(count);
+  expect(served).toEqual(order);
+});
+
+test('a hung client delays at most four pushes, and only for a second', async () => {
+  await c.wait('hung', () => new Promise(() => undefined));
+  for (let i = 0; i < 5; i++) await pushAndWait(1);
+  expect(served).toHaveLength(1);
+  await scheduler.advance(1_000);
+  await pushAndWait(1);
+  expect(served).toHaveLength(6);
 });

@@ -2,10 +2,11 @@
  * One incarnation of a node as the queue clients see it: its wait queues and blocked clients, wired as in
  * src/links/pubsub, and the Redis commands.
  */
-import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { assert } from '../../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import { encodedReplyIn } from '../../../src/redis/exec/program-request.js';
+import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/program.js';
 import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import { Waits } from '../../../src/service/waiting/waits.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
@@ -77,7 +78,7 @@ export class QueueNode {
     const reply = await this.ask({ type: 'transaction', key: QUEUE, unchanged: [], requests, script });
     if (reply instanceof DcacheError) return reply;
     assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'commands are answered with replies');
-    const replies = decodeReplies(reply.encodedReply);
+    const replies = decodeReplies(encodedReplyIn(reply));
     assert(typeof replies === 'object' && !('refused' in replies), 'a push or a pop is carried out');
     const [first = '', element = ''] = replies.map(toLatin1).join('').split('\r\n');
     assert(!first.startsWith('-'), first);

@@ -1,0 +1,58 @@
+/** Tests on real clusters that a push is answered only after the blocked clients that it wakes have been served. */
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import type { ProcessCluster } from '../support/process-cluster.js';
+import { type Decoded, lastReply, pipeline } from '../support/redis-replies.js';
+import { RedisSocket } from '../support/redis-socket.js';
+import { SHAPES, startUnhurried } from './redis-cluster.js';
+
+describe.each(SHAPES)('in %s', (_, shape) => {
+  let cluster: ProcessCluster;
+  let producer: RedisSocket;
+  const opened: RedisSocket[] = [];
+
+  async function connect(id: string): Promise<RedisSocket> {
+    const socket = await RedisSocket.open(cluster.planOf(id).redis);
+    opened.push(socket);
+    return socket;
+  }
+
+  /** Resolves once the command is in the wait queue of its key. */
+  async function block(id: string, line: string): Promise<{ readonly reply: Promise<Decoded> }> {
+    const [socket, observer] = [await connect(id), await connect(id)];
+    const reply = lastReply(socket, line);
+    await expect.poll(() => observer.ask('INFO', 'clients')).toContain('blocked_clients:1');
+    // This asks all nodes, on the links on which the client has joined the queue.
+    await observer.ask('PUBSUB', 'NUMPAT');
+    return { reply };
+  }
+
+  beforeAll(async () => {
+    cluster = await startUnhurried(shape);
+    producer = await connect('n1');
+  });
+  afterAll(async () => {
+    for (const each of opened) each.close();
+    await cluster.stop();
+  });
+  beforeEach(() => producer.ask('FLUSHALL'));
+
+  test.each([
+    ['RPUSH a job', 'BLPOP a 0'],
+    ['ZADD a 1 job', 'BZPOPMIN a 0'],
+    ['MULTI; SET b 1; RPUSH a job; EXEC', 'BLPOP a 0'],
+    ["EVAL redis.call('RPUSH','a','job') 1 b", 'BLPOP a 0'],
+    ['RPUSH b job; RENAME b a', 'BLPOP a 0'],
+  ])('after %s the element has gone to %s', async (push, pop) => {
+    const { reply } = await block('n2', pop);
+    await pipeline(producer, push.split('; '));
+    expect(await lastReply(producer, 'DEL a')).toBe(0);
+    expect(await reply).toContain('job');
+  });
+
+  test.each(['c', 'a'])('an element has passed through two BLMOVE to %s', async (last) => {
+    const moves = [await block('n2', 'BLMOVE a b LEFT LEFT 0'), await block('n3', `BLMOVE b ${last} LEFT LEFT 0`)];
+    await lastReply(producer, 'RPUSH a job');
+    expect(await pipeline(producer, [`LRANGE ${last} 0 -1`, 'EXISTS a b c'])).toEqual([['job'], 1]);
+    expect(await Promise.all(moves.map(({ reply }) => reply))).toEqual(['job', 'job']);
+  });
+});
