@@ -161,12 +161,12 @@ describe('a request that is larger than may be', () => {
   test('is one if many small arguments make it so', () => {
     const parser = new RequestParser();
     const argument = Buffer.alloc(8 * MIB);
-    parser.push(Buffer.from('*11\r\n$4\r\nMSET\r\n'));
-    for (let i = 0; i < 10; i++) {
+    parser.push(Buffer.from('*35\r\n$4\r\nMSET\r\n'));
+    for (let i = 0; i < 34; i++) {
       expect(parser.next()).toBeUndefined();
       parser.push(Buffer.concat([Buffer.from(`$${argument.length}\r\n`), argument, Buffer.from('\r\n')]));
     }
-    expect(parser.next()?.excessBytes).toBe(80 * MIB + 4);
+    expect(parser.next()?.excessBytes).toBe(272 * MIB + 4);
   });
 });
 
