@@ -41,11 +41,12 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     ['ZADD a 1 job', 'BZPOPMIN a 0'],
     ['MULTI; SET b 1; RPUSH a job; EXEC', 'BLPOP a 0'],
     ["EVAL redis.call('RPUSH','a','job') 1 b", 'BLPOP a 0'],
+    ['MULTI; SET b ~; RPUSH a job; EXEC', 'BLPOP a 0'],
     ['RPUSH b job; RENAME b a', 'BLPOP a 0'],
   ])('after %s the element has gone to %s', async (push, pop) => {
     const { reply } = await block('n2', pop);
-    await pipeline(producer, push.split('; '));
-    expect(await lastReply(producer, 'DEL a')).toBe(0);
+    await pipeline(producer, push.replace('~', 'v'.repeat(1_100_000)).split('; '));
+    expect(await lastReply(producer, 'EXISTS a')).toBe(0);
     expect(await reply).toContain('job');
   });
 

@@ -148,6 +148,10 @@ export class FetchedKeys {
   private readonly keys = new Map<string, FetchedKey | undefined>();
   private wantedKeys: Uint8Array[] = [];
   private readonly incomplete = new Set<FetchedKey>();
+  /** The names of the missing keys on which clients are blocked. */
+  private awaited: Set<string> | undefined;
+  /** Whether a run was answered that no client is blocked on a key that had not been fetched. */
+  private hasGuessedTakers = false;
 
   get size(): number {
     return this.keys.size;
@@ -186,6 +190,18 @@ export class FetchedKeys {
     this.wantedKeys = [];
     this.incomplete.clear();
     return reads;
+  }
+
+  /** For a missing key, it only distinguishes between none and some. */
+  takersOf(key: Uint8Array): number {
+    const known = this.want(key);
+    this.hasGuessedTakers ||= known === undefined && this.hasMisses;
+    return known?.snapshot.takers ?? Number(this.awaited?.has(toLatin1(key)) === true);
+  }
+
+  onAwaited(key: Uint8Array): void {
+    (this.awaited ??= new Set()).add(toLatin1(key));
+    if (this.hasGuessedTakers) this.areGuessesRight = false;
   }
 
   onFound(key: Uint8Array, snapshot: KeySnapshot): void {

@@ -111,16 +111,20 @@ function endPagesOf(reader: FieldReader): readonly Field[] {
   return fields;
 }
 
-export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined): void {
-  if (snapshot === undefined) return void writer.uint8(0);
+/** Stands for a missing key on which clients are blocked. From cluster version 10 on. */
+const AWAITED_KIND = 255;
+
+export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined, isAwaited = false): void {
+  if (snapshot === undefined) return void writer.uint8(isAwaited ? AWAITED_KIND : 0);
   const { version, expiresAtMs, valueBytes, of, fieldCount, takers, content, isWhole } = snapshot;
   writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
   writer.varint(expiresAtMs === null ? 0 : expiresAtMs + 1).varint(valueBytes);
   writer.varint(fieldCount).varint(takers).lengthAndBytes(content).uint8(Number(isWhole));
 }
 
-export function readSnapshot(reader: ByteReader): KeySnapshot | undefined {
+export function readSnapshot(reader: ByteReader, onAwaited?: () => void): KeySnapshot | undefined {
   const kind = reader.uint8();
+  if (kind === AWAITED_KIND) return void onAwaited?.();
   if (kind === 0) return undefined;
   const [version, end] = [reader.varint(), reader.varint()];
   return {

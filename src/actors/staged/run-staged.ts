@@ -82,7 +82,8 @@ async function runOnce(
     isGuessing,
     areTogether: (a, b) => source.areTogether(a, b),
     skewOf: (key) => source.skewOf(key),
-    takersOf: (key) => keys.find(toLatin1(key))?.snapshot.takers ?? 0,
+    // Clients may be blocked on a missing key. Asking its wait queue afterwards costs less than another run.
+    takersOf: (key) => keys.find(toLatin1(key))?.snapshot.takers ?? 1,
     prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
   };
   keys.isRunInvalid = false;

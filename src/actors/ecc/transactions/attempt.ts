@@ -197,7 +197,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       isGuessing: () => this.keys.hasMisses,
       areTogether: (a, b) => this.areTogether(a, b),
       skewOf: (key) => this.skewOf(key),
-      takersOf: (key) => this.keys.want(key)?.snapshot.takers ?? 0,
+      takersOf: (key) => this.keys.takersOf(key),
     };
   }
 
@@ -245,7 +245,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
         this.keys.onReply(read, replyForCoordinator(read, body.lengthAndBytes(), part.skewMs));
         continue;
       }
-      const found = readSnapshot(body);
+      const found = readSnapshot(body, () => this.keys.onAwaited(read.key));
       if (found !== undefined) this.keys.onFound(read.key, snapshotForCoordinator(found, part.skewMs));
     }
   }

@@ -126,7 +126,7 @@ export class Participant {
       const takers = watch?.takersOf(key) ?? 0;
       const snapshot =
         trySnapshotOfString(store, key, mostBytes, takers) ?? snapshotOf(decisions, key, { nowMs, mostBytes, takers });
-      writeSnapshot(response, snapshot);
+      writeSnapshot(response, snapshot, takers > 0 && this.deps.partition.features().stagedBatches);
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
       locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
       if (grant.mode === 'write') holds?.onChanged(key);
