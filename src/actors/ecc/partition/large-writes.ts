@@ -7,8 +7,10 @@
  * PartitionService owns this class. A request returns to it after each piece, so that it can check again whether the
  * partition is still serving.
  */
+import { bytesEqual } from '../../../base/bytes.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { PartitionClock } from '../../../store/log/log-clock.js';
 import type { ValueWrite } from '../../../store/log/logged-writes.js';
 import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../../store/requests.js';
 import { isPatch } from '../../../store/segments/patches.js';
@@ -17,7 +19,6 @@ import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { LedPartition } from '../replica.js';
-import type { PartitionClock } from '../../../store/log/log-clock.js';
 
 export interface LargeWritesDeps {
   readonly primary: Pick<LedPartition, 'store'>;
@@ -76,6 +77,8 @@ export class LargeWrites {
   /** The full set request that each partial update amounts to. */
   private readonly sets = new WeakMap<PendingRequest, SetRequest>();
   private readonly changes = new Map<PendingRequest, ChangedValue>();
+  /** The keys of the partial updates that had to restart. Other writes to them wait, so that they cannot starve. */
+  private readonly contended = new Map<PendingRequest, Uint8Array>();
 
   constructor(deps: LargeWritesDeps) {
     this.deps = deps;
@@ -84,6 +87,17 @@ export class LargeWrites {
   /** Returns whether the request sets a large value. The other methods are called only for such requests. */
   isLarge(request: KvRequest): request is SetRequest {
     return request.type === 'set' && request.value.length > this.deps.sizes.largeValueBytes;
+  }
+
+  /** Returns whether a write must wait for a partial update that has restarted. */
+  holdsUp(pending: PendingRequest, write: KeyWrite): boolean {
+    if (this.contended.size === 0) return false;
+    const parts = write.type === 'transaction' ? write.requests : [write];
+    for (const [update, key] of this.contended) {
+      if (update.settled || update.mayHaveApplied) this.contended.delete(update);
+      else if (update !== pending && parts.some((part) => bytesEqual(part.key, key))) return true;
+    }
+    return false;
   }
 
   /**
@@ -129,6 +143,7 @@ export class LargeWrites {
   ): WriteReply | undefined {
     if (reply.type !== 'set') return reply;
     this.sets.delete(pending);
+    if (!reply.applied) this.contended.set(pending, request.key);
     const type = request.type === 'append' ? 'append' : 'overwrite';
     return reply.applied ? { type, valueBytes: value.length, version: reply.version } : undefined;
   }

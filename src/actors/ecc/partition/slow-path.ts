@@ -172,6 +172,7 @@ export class SlowPath {
 
   private decide(pending: PendingRequest, request: KeyedRequest): void {
     const { primary, decisions, clock } = this.deps;
+    if (isWrite(request) && this.uploads.holdsUp(pending, request)) return this.waitToAttempt(pending);
     adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
