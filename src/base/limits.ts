@@ -396,4 +396,8 @@ assert(LIMITS.maxRedisRequestBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes 
 assert(LIMITS.maxRedisRequestBytes > LIMITS.maxAtomicBytes, 'the largest atomic command can be received');
 assert(LIMITS.maxRedisArguments > 2 * LIMITS.maxAtomicItems, 'MSET can name the maximum number of keys');
 assert(LIMITS.maxStagedMessageBytes > 2 * LIMITS.maxAtomicBytes, 'a staged program can consist of keys');
+assert(
+  LIMITS.maxRequestBytesInFlight > LIMITS.maxAtomicBytes + LIMITS.maxLargeBytesInFlight,
+  'the largest batch is accepted',
+);
 assert(LIMITS.maxRedisRequestsInFlight < LIMITS.maxRequestsInFlight, 'Redis clients leave others their places');

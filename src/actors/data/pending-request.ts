@@ -5,14 +5,14 @@
  *
  * A request is settled once. A retry after that is a new request, which replies through this one (`sequel`).
  */
-import { IndexedSet } from '../../base/indexed-set.js';
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
+import { IndexedSet } from '../../base/indexed-set.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KvAnswer } from '../../service/ask.js';
-import { isMessage } from '../../store/scripts.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import { type Caller, type KvReply, type KvRequest, releaseReply } from '../../store/requests.js';
+import { isMessage, isStaged } from '../../store/scripts.js';
 import { NO_INVALIDATIONS } from '../../store/watch/invalidations.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 
@@ -240,9 +240,12 @@ export class PendingRequests implements Among {
     forwarded: boolean,
     caller: Caller,
   ): PendingRequest<Request> | undefined {
-    const bytes = requestBytes(request);
+    // The largest staged batch must fit, and batches must leave capacity for other requests while they run.
+    const bytes = Math.min(requestBytes(request), LIMITS.maxAtomicBytes);
+    const spareBytes = isStaged(request) ? LIMITS.maxLargeBytesInFlight : 0;
     const isFull =
-      this.open.size >= LIMITS.maxRequestsInFlight || this.openBytes + bytes > LIMITS.maxRequestBytesInFlight;
+      this.open.size >= LIMITS.maxRequestsInFlight ||
+      this.openBytes + bytes + spareBytes > LIMITS.maxRequestBytesInFlight;
     // The requests in flight may be waiting for a transaction's message. Its coordinator bounds their number.
     if (isFull && !isMessage(request)) {
       const inProgress = `this node has ${this.open.size} requests of ${this.openBytes} bytes in flight`;
