@@ -3,9 +3,10 @@
  * stores its members twice, in pages and as fields, across all its buckets. A reader finds both copies equal unless a
  * part is missing or a part of an earlier set has reappeared (I26).
  */
-import { encodeProgram } from '../../src/redis/scripts/program.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
+import { encodedReplyIn } from '../../src/redis/exec/program-request.js';
+import { encodeProgram } from '../../src/redis/scripts/program.js';
 import type { KvReply } from '../../src/store/requests.js';
 import type { HashWork } from './hashes.js';
 import type { Reach } from './reach.js';

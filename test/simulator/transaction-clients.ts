@@ -6,7 +6,7 @@ import { assert } from '../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { DcacheError } from '../../src/base/errors.js';
 import type { Prng } from '../../src/base/prng.js';
-import { requestFor } from '../../src/redis/exec/program-request.js';
+import { encodedReplyIn, requestFor } from '../../src/redis/exec/program-request.js';
 import { decodeReplies, encodeCommands, encodeProgram } from '../../src/redis/scripts/program.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import type { ScriptedTransaction } from '../../src/store/scripts.js';

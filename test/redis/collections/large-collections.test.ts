@@ -4,10 +4,13 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { slotOf } from '../../../src/cluster/slots.js';
 import { keyBeside } from '../../../src/redis/exec/temporary-key.js';
+import { STAGED_LIMITS } from '../../../src/redis/scripts/staged-budget.js';
 import { requestBytes } from '../../../src/store/request-sizes.js';
 import type { KvRequest } from '../../../src/store/requests.js';
+import { UNSTAGED_VERSION } from '../../support/fake-cache.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { type RedisSocket, request } from '../../support/redis-socket.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
@@ -33,6 +36,10 @@ beforeEach(async () => {
 });
 afterEach(() => port.close());
 
+function useVersion(version: number): void {
+  cache.clusterVersion = port.cache.clusterVersion = version;
+}
+
 /** All at once; ends of lines as spaces. */
 async function lines(...all: readonly string[]): Promise<string[]> {
   client.send(Buffer.concat(all.map((line) => request(...line.split(' ')))));
@@ -54,24 +61,29 @@ async function dumpOf(key: string): Promise<Buffer> {
   return Buffer.from(reply.slice(reply.indexOf('\n') + 1, -2), 'latin1');
 }
 
-describe.each([
-  ['hash', 'HSET {k}a #', 'HLEN'],
-  ['set', 'SADD {k}a', 'SCARD'],
-  ['list', 'RPUSH {k}a', 'LLEN'],
-  ['sorted set', 'ZADD {k}a #', 'ZCARD'],
-  ['stream', 'XADD {k}a # field', 'XLEN'],
-])('a large %s', (_, adding, length) => {
-  test('is renamed by one request, and copied and restored with its time to live', async () => {
-    await fill(adding);
-    expect(await lines('RENAME {k}a {k}b')).toEqual(['+OK']);
-    expect(asked).toHaveLength(1);
-    expect(await lines('EXPIRE {k}b 500', 'COPY {k}b c', 'COPY {k}b c', 'TTL c')).toEqual([':1', ':1', ':0', ':500']);
-    expect(await client.ask('RESTORE', 'd', '0', await dumpOf('c'))).toBe('+OK\r\n');
-    expect(await lines(`${length} d`, 'TTL d', 'DBSIZE')).toEqual([':1500', ':-1', ':3']);
+describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
+  beforeEach(() => useVersion(version));
+
+  describe.each([
+    ['hash', 'HSET {k}a #', 'HLEN'],
+    ['set', 'SADD {k}a', 'SCARD'],
+    ['list', 'RPUSH {k}a', 'LLEN'],
+    ['sorted set', 'ZADD {k}a #', 'ZCARD'],
+    ['stream', 'XADD {k}a # field', 'XLEN'],
+  ])('a large %s', (_, adding, length) => {
+    test('is renamed by one request, and copied and restored with its time to live', async () => {
+      await fill(adding);
+      expect(await lines('RENAME {k}a {k}b')).toEqual(['+OK']);
+      expect(asked).toHaveLength(1);
+      expect(await lines('EXPIRE {k}b 500', 'COPY {k}b c', 'COPY {k}b c', 'TTL c')).toEqual([':1', ':1', ':0', ':500']);
+      expect(await client.ask('RESTORE', 'd', '0', await dumpOf('c'))).toBe('+OK\r\n');
+      expect(await lines(`${length} d`, 'TTL d', 'DBSIZE')).toEqual([':1500', ':-1', ':3']);
+    });
   });
 });
 
 test('a copy that ends while it grows replaces nothing', async () => {
+  useVersion(UNSTAGED_VERSION);
   await fill('RPUSH a');
   await lines('SET b old');
   meanwhile = () => {
@@ -81,6 +93,7 @@ test('a copy that ends while it grows replaces nothing', async () => {
 });
 
 test('a transaction does not delete a source that it could not merge', async () => {
+  useVersion(UNSTAGED_VERSION);
   await fill('SADD {k}all');
   await lines('SADD {k}batch new');
   meanwhile = () => cache.run("redis.call('SADD', KEYS[1], ARGV[1])", { keys: ['{k}all'], args: [`${asked.length}`] });
@@ -94,10 +107,14 @@ test('the key under which it grows is in the slot of its own', () => {
   }
 });
 
-test('large results are stored, and what is sent behind a command does not overtake it', async () => {
-  await fill('SADD {k}a');
-  const replies = await lines('SUNIONSTORE {k}b {k}a', 'ZUNIONSTORE {k}b 1 {k}b', 'ZRANGE {k}b 0 -1', 'DEL {k}b');
-  expect(replies.map((reply) => reply.slice(0, 5))).toEqual([':1500', ':1500', '*1500', ':1']);
+describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
+  beforeEach(() => useVersion(version));
+
+  test('large results are stored, and what is sent behind a command does not overtake it', async () => {
+    await fill('SADD {k}a');
+    const replies = await lines('SUNIONSTORE {k}b {k}a', 'ZUNIONSTORE {k}b 1 {k}b', 'ZRANGE {k}b 0 -1', 'DEL {k}b');
+    expect(replies.map((reply) => reply.slice(0, 5))).toEqual([':1500', ':1500', '*1500', ':1']);
+  });
 });
 
 test.each([
@@ -108,6 +125,7 @@ test.each([
 ])(
   'after %s, %s comes to the same in steps where it is too much for one',
   async (adding, removal, encodedReply, read, found) => {
+    useVersion(UNSTAGED_VERSION);
     await fill(adding);
     meanwhile = () => {
       // The first request is the batch of both commands, and the second is the removal by itself.
@@ -189,50 +207,55 @@ describe('what waits behind each other', () => {
   });
 
   test('is done once each when one among them is stopped', async () => {
+    cache.engine.stagedLimits = { ...STAGED_LIMITS, maxMs: 3, nowMs: () => cache.pauses };
     const replies = await lines('DEL k', 'RPUSH k 1', 'EVAL while(true)do(type)(1)end 1 k', 'RPUSH k 2');
     expect(replies).toEqual([':0', ':1', expect.stringContaining('was stopped'), ':2']);
   });
 });
 
-describe('of a list of 100,000 elements', () => {
-  beforeEach(async () => {
-    const elements = Array.from({ length: 100_000 }, (_, i) => (i % 10_000 === 7 ? 'twin' : `element:${i}`));
-    for (let at = 0; at < elements.length; at += 1_000)
-      await client.ask('RPUSH', 'l', ...elements.slice(at, at + 1_000));
-    cache.pauses = 0;
-  });
+describe.each([UNSTAGED_VERSION, NEWEST_CLUSTER_VERSION])('at cluster version %i', (version) => {
+  beforeEach(() => useVersion(version));
 
-  test.each([
-    ['LREM l 0 twin', ':10', 'LINDEX l 7', '$9 element:8'],
-    ['LREM l -9 twin', ':9', 'LPOS l twin COUNT 0', '*1 :7'],
-    ['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'],
-  ])('%s runs in turns', async (command, reply, question, answer) => {
-    expect(await lines(command)).toEqual([reply]);
-    expect(cache.pauses).toBeGreaterThan(10);
-    expect(await lines(question)).toEqual([answer]);
-  });
+  describe('of a list of 100,000 elements', () => {
+    beforeEach(async () => {
+      const elements = Array.from({ length: 100_000 }, (_, i) => (i % 10_000 === 7 ? 'twin' : `element:${i}`));
+      for (let at = 0; at < elements.length; at += 1_000)
+        await client.ask('RPUSH', 'l', ...elements.slice(at, at + 1_000));
+      cache.pauses = 0;
+    });
 
-  test('what finds its element soon takes one step', async () => {
-    expect(await lines('LREM l 1 twin')).toEqual([':1']);
-    expect(cache.pauses).toBe(0);
-  });
+    test.each([
+      ['LREM l 0 twin', ':10', 'LINDEX l 7', '$9 element:8'],
+      ['LREM l -9 twin', ':9', 'LPOS l twin COUNT 0', '*1 :7'],
+      ['LINSERT l BEFORE element:99999 new', ':100001', 'LINDEX l -2', '$3 new'],
+    ])('%s runs in turns', async (command, reply, question, answer) => {
+      expect(await lines(command)).toEqual([reply]);
+      expect(cache.pauses).toBeGreaterThan(10);
+      expect(await lines(question)).toEqual([answer]);
+    });
 
-  test.each([
-    [
-      "local all = redis.call('LRANGE', KEYS[1], 0, -1) return {#all, all[100000]}",
-      '*2\r\n:100000\r\n$13\r\nelement:99999\r\n',
-    ],
-    ["local function remove() return redis.pcall('LREM', KEYS[1], 0, 'twin') end return remove()", ':10\r\n'],
-  ])('a script pauses within a command: %s', async (script, reply) => {
-    expect(await client.ask('EVAL', script, '1', 'l')).toBe(reply);
-    expect(cache.pauses).toBeGreaterThan(10);
-  });
+    test('what finds its element soon takes one step', async () => {
+      expect(await lines('LREM l 1 twin')).toEqual([':1']);
+      expect(cache.pauses).toBe(0);
+    });
 
-  test('a command that fails in a script which runs in turns fails as in any other', async () => {
-    const script =
-      "redis.call('LREM', KEYS[1], 0, 'twin') local e = redis.pcall('SCARD', KEYS[1]) redis.call('ZPOPMIN', KEYS[1])";
-    expect(await client.ask('EVAL', script, '1', 'l')).toMatch(/^-WRONGTYPE .* on @user_script:1/);
-    expect(await lines('LLEN l')).toEqual([':99990']);
+    test.each([
+      [
+        "local all = redis.call('LRANGE', KEYS[1], 0, -1) return {#all, all[100000]}",
+        '*2\r\n:100000\r\n$13\r\nelement:99999\r\n',
+      ],
+      ["local function remove() return redis.pcall('LREM', KEYS[1], 0, 'twin') end return remove()", ':10\r\n'],
+    ])('a script pauses within a command: %s', async (script, reply) => {
+      expect(await client.ask('EVAL', script, '1', 'l')).toBe(reply);
+      expect(cache.pauses).toBeGreaterThan(10);
+    });
+
+    test('a command that fails in a script which runs in turns fails as in any other', async () => {
+      const script =
+        "redis.call('LREM', KEYS[1], 0, 'twin') local e = redis.pcall('SCARD', KEYS[1]) redis.call('ZPOPMIN', KEYS[1])";
+      expect(await client.ask('EVAL', script, '1', 'l')).toMatch(/^-WRONGTYPE .* on @user_script:1/);
+      expect(await lines('LLEN l')).toEqual([':99990']);
+    });
   });
 });
 
@@ -251,6 +274,7 @@ describe.each([0, 3])('commands for 5,000 keys of database %i', (database) => {
   });
 
   test('above the limit of a transaction, say that some are written if a later one is refused', async () => {
+    useVersion(UNSTAGED_VERSION);
     meanwhile = () => {
       if (asked.length > 2_048) throw new DcacheError('STORE_FULL', 'full');
     };
