@@ -4,7 +4,7 @@ import { STAGE_EVERYTHING_VARIABLE } from '../../src/node/stage-everything.js';
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { type ClusterShape, ProcessCluster } from '../support/process-cluster.js';
 import { lastReply } from '../support/redis-replies.js';
-import { RedisSocket } from '../support/redis-socket.js';
+import type { RedisSocket } from '../support/redis-socket.js';
 
 export interface StagingCluster {
   readonly cluster: ProcessCluster;

@@ -4,7 +4,7 @@ import { fromLatin1 } from '../../src/base/bytes.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { finished } from '../../src/base/paced.js';
 import type { StagedResult } from '../../src/store/scripts.js';
-import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
+import type { SegmentKvStore } from '../../src/store/segment-kv-store.js';
 import { type BatchEffects, planBatch } from '../../src/store/staged/plan-batch.js';
 
 /** @throws DcacheError if the store refuses a piece, in which case nothing is changed. */

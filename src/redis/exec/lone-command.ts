@@ -14,7 +14,7 @@ import type { BranchMemo, CollectionFields, Keyspace, OpenCollection } from '../
 import type { ReadKey } from '../../store/overlay/overlay-key.js';
 import type { FieldReader, KeyEvent, Script } from '../../store/requests.js';
 import { KeyNeeded, type LoneResult } from '../../store/scripts.js';
-import { KeyWatch } from '../../store/watch/key-watch.js';
+import type { KeyWatch } from '../../store/watch/key-watch.js';
 import { ROOT_NAME } from '../../types/tree-root.js';
 import { type Protocol, type Reply, writtenReply } from '../resp/replies.js';
 import {

@@ -2,13 +2,13 @@
  * Sends the same seeded pipelines to a real Redis and to clusters of both modes, and compares every reply and the final contents. It fails
  * if redis-server is not installed. DIFFERENTIAL_SEEDS=A..B chooses other seeds.
  */
+import { afterAll, beforeAll, describe, test } from 'vitest';
 import { type RedisServers, redisVersion, startRedisServers } from '../../../src/bench/rivals/redis.js';
 import type { ProcessCluster } from '../../support/process-cluster.js';
 import { needsServer, NEWER_SERVERS } from '../newer-servers.js';
 import { SHAPES, startUnhurried } from '../redis-cluster.js';
 import { compareWorkload } from './compare-workload.js';
 import { Workload } from './workload.js';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 
 const [FIRST_SEED = 1, LAST_SEED = FIRST_SEED] = (process.env.DIFFERENTIAL_SEEDS ?? '1..12').split('..').map(Number);
 const SEEDS = Array.from({ length: LAST_SEED - FIRST_SEED + 1 }, (_, i) => FIRST_SEED + i);

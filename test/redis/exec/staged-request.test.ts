@@ -10,7 +10,7 @@ import { Access } from '../../../src/service/access.js';
 import { isLongScript, isStaged } from '../../../src/store/scripts.js';
 import { asStagedProgram, splitStagedProgram } from '../../../src/store/staged/staged-program.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
-import { type Decoded, decodeReply, lastReply, pipeline } from '../../support/redis-replies.js';
+import { type Decoded, decodeReply, lastReply } from '../../support/redis-replies.js';
 import type { RedisSocket } from '../../support/redis-socket.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
