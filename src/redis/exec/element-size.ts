@@ -1,5 +1,6 @@
 /** Refuses a command that would add too large an element to a collection, before it does any work. */
 import { LIMITS } from '../../base/limits.js';
+import { ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import { LARGE_ELEMENTS_NOT_YET } from '../../compat/version-gate.js';
 import { type Command, CommandError, type CommandGroup } from './command.js';
 
@@ -26,4 +27,15 @@ export function checkElementSizes(
   throw new CommandError(
     `ERR the entry has ${bytes} bytes, at most ${LIMITS.maxFieldBytes} are allowed; nothing was changed`,
   );
+}
+
+/** Works like `checkElementSizes` in a cluster that allows large elements. */
+export function* checkElementSizesPaced(command: Command, args: readonly Buffer[]): Paced<void> {
+  if (!COLLECTION_GROUPS.includes(command.group)) return;
+  // The arguments of XADD form one element.
+  if (args.length <= ITEMS_A_PIECE || command.name === 'xadd') return checkElementSizes(command, args, true);
+  for (let at = 0; at < args.length; at += ITEMS_A_PIECE) {
+    checkElementSizes(command, args.slice(at, at + ITEMS_A_PIECE), true);
+    yield;
+  }
 }

@@ -10,7 +10,7 @@ import { isStorableKey } from '../../store/request-checks.js';
 import type { Reply } from '../resp/replies.js';
 import { type Chunking, chunkingOf, chunksOf, joinReplies } from './command-chunks.js';
 import { CommandError } from './command.js';
-import { checkElementSizes } from './element-size.js';
+import { checkElementSizesPaced } from './element-size.js';
 import { Executor } from './executor.js';
 import { type Handler, isPaced } from './handler.js';
 import { inDatabase, keysAmong, keysAmongPaced } from './key-arguments.js';
@@ -58,7 +58,7 @@ export class StagedExecutor extends Executor {
         return this.end(isPaced(result) ? yield* result : result);
       }
       const args = inDatabase(this.deps.scope?.database ?? 0, command, words.slice(1));
-      checkElementSizes(command, args, true);
+      yield* checkElementSizesPaced(command, args);
       const keys = args.length > ITEMS_A_PIECE ? yield* keysAmongPaced(command, args) : keysAmong(command, args);
       yield* this.prefetch(command.keysOf?.(args) ?? keys);
       this.enter(command);

@@ -223,6 +223,8 @@ export interface EncodedList extends Omit<CommandList, 'commands'> {
   open(): ByteReader;
 }
 
+const SKIPPED_PER_PAUSE = 16 * ITEMS_A_PIECE;
+
 /** Works like `decodeProgram`, for a program of any size. */
 export function* decodeProgramPaced(bytes: Uint8Array): Paced<Program | EncodedList> {
   const deferred: Paced<unknown>[] = [];
@@ -239,9 +241,11 @@ export function* decodeProgramPaced(bytes: Uint8Array): Paced<Program | EncodedL
   const seen = yield* listInPaced(list, seenIn);
   const count = list.varint();
   const commands = list.fork();
-  for (let left = count; left > 0; left--) {
-    skipStrings(list);
-    if (left % ITEMS_A_PIECE === 0) yield;
+  for (let left = count, skipped = 0; left > 0; left--) {
+    for (let words = list.varint(); words > 0; words--) {
+      list.skip(list.varint());
+      if (++skipped % SKIPPED_PER_PAUSE === 0) yield;
+    }
   }
   const watched = list.remaining === 0 ? seen : yield* mapPaced(seen, (each) => withStamp(each, list.lengthAndBytes()));
   list.end();
