@@ -8,7 +8,7 @@ export const CHUNK_BYTES = 1024;
 const MOST_JOINED_BYTES = 256 * 1024;
 /** Each new page is a record. A string that gains more than this many does so in several writes. */
 const MAX_NEW_PAGES = 4_096;
-const PAGES_PER_EXTENSION = 128;
+const PAGES_PER_EXTENSION = 32;
 
 /** A part of the string. The offsets of the changed range count from the start of the string. */
 interface Chunk {
