@@ -1,6 +1,7 @@
 /** Tests for the replies of Redis 7.2 and later in corner cases, for each way in which a command can run. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
+import { STAGED_LIMITS } from '../../src/redis/scripts/staged-budget.js';
 import { FakeRedisPort } from '../support/fake-redis-port.js';
 import { type Decoded, lastReply, pipeline, scalarsOf } from '../support/redis-replies.js';
 import type { RedisSocket } from '../support/redis-socket.js';
@@ -174,10 +175,22 @@ describe('a transaction', () => {
     expect(await last('WATCH k', 'MULTI', readOnly, 'INCR k', 'EXEC')).toEqual([error('ERR Write commands'), 2]);
   });
 
-  test('does nothing if a script in it is stopped', async () => {
-    for (const script of ['while true do end', "return redis.call('KEYS', '*')"]) {
-      expect(await last('WATCH k', 'MULTI', increment, ['EVAL', script, '0'], 'EXEC')).toContain('nothing was changed');
+  test.each([9, 10])('does nothing if a script in it is stopped, at cluster version %i', async (version) => {
+    let ticks = 0;
+    cache.clusterVersion = port.cache.clusterVersion = version;
+    for (const engine of [cache.engine, port.scripts.engine]) {
+      engine.clusterVersion = () => version;
+      engine.stagedLimits = { ...STAGED_LIMITS, maxMs: 9, nowMs: () => ticks++ };
     }
+    const calls = [
+      ['while true do end', '0'],
+      ['while true do end', '1', 'k'],
+    ];
+    if (version === 9) calls.push(["return redis.call('KEYS', '*')", '0']);
+    for (const call of calls)
+      expect(await last('WATCH k', 'MULTI', increment, ['EVAL', ...call], 'EXEC')).toMatch(
+        /^-ERR .*nothing was changed$/,
+      );
     expect(await last('EXISTS k')).toBe(0);
   });
 

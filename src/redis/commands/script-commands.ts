@@ -177,7 +177,7 @@ function scriptToList(call: Call, text: Buffer): Script {
   };
 }
 
-/** @throws CommandError if a script without keys is killed, or exceeds a limit. */
+/** @throws DcacheError if a script without keys is killed or exceeds a limit, which discards the whole transaction. */
 async function listedCall(call: Call, text: Buffer): Promise<ListedCall> {
   const { client, keys, readsOnly } = call;
   const { scripts, service } = client.node;
@@ -188,7 +188,7 @@ async function listedCall(call: Call, text: Buffer): Promise<ListedCall> {
   if (first === undefined) {
     first = await runKeylessSliced(scripts.engine, script);
     if (!(first instanceof Uint8Array) && first.isStopped && wantedLists(first.encodedReply) === undefined)
-      throw new CommandError(textOf(first.encodedReply.subarray(1, -2)));
+      throw new DcacheError('INVALID_ARGUMENT', textOf(first.encodedReply).slice('-ERR '.length).trimEnd());
   }
   return { words, keys: first instanceof Uint8Array ? [first] : keys, readsOnly };
 }
