@@ -120,6 +120,8 @@ export interface StagedProgram {
    * @throws KeyNeeded if `read` or `isHere` does.
    */
   run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult>;
+  /** Returns the result that replaces that of any run, once the program has been killed. */
+  resultIfKilled(): StagedResult | undefined;
   /** Releases the program, which can no longer be killed. Call it whatever the outcome. */
   end(): void;
 }

@@ -10,13 +10,12 @@ import { finished } from '../../src/base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
-import type { LoggedWrite } from '../../src/store/log/logged-writes.js';
+import type { BatchWrite, LoggedWrite } from '../../src/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../src/store/log/write-batch.js';
 import { type MemoryRules, NO_CAP } from '../../src/store/reclaim/memory-cap.js';
 import { isWrite, type Script, type WriteReply } from '../../src/store/requests.js';
 import type { ScriptEngine, StagedProgram } from '../../src/store/scripts.js';
 import { SegmentKvStore } from '../../src/store/segment-kv-store.js';
-import type { BatchWrite } from '../../src/store/staged/logged-batches.js';
 import type { PlannedPiece } from '../../src/store/staged/pieces.js';
 import { planBatch, type StepSizes } from '../../src/store/staged/plan-batch.js';
 import { KeyWatch } from '../../src/store/watch/key-watch.js';
@@ -33,7 +32,9 @@ export class StagedStore {
   store = new SegmentKvStore();
   /** What the last staged program has cost. */
   cost: StagedCost = { runs: 0, fetches: 0, fetchedBytes: 0 };
-  private readonly engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
+  /** Is called whenever a program waits for data. */
+  onFetch = (): unknown => undefined;
+  readonly engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
 
   constructor(rules: MemoryRules = NO_CAP) {
     this.engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
@@ -70,7 +71,7 @@ export class StagedStore {
         cost.runs++;
         return program.run(...all);
       };
-      return { run, end: () => program.end() };
+      return { ...program, run };
     };
     const terms = { declared: [], seed: 1, wallMs: () => this.store.timeMs, horizonMs: 0 };
     const outcome = await runStaged({
@@ -123,6 +124,7 @@ export class StagedStore {
       pause: () => Promise.resolve(),
       fetch: (reads, receiver) => {
         cost.fetches++;
+        this.onFetch();
         for (const read of reads) {
           if (read.type === 'inspect') receiver.onLocked(read.key, snapshotOf(reader, read.key, terms) ?? null);
           else {

@@ -49,7 +49,12 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
   try {
     for (let allowance = 0; ; await source.pause()) {
       const waits = { left: allowance };
-      const result = await runOnce(deps, program, keys, nowMs, waits);
+      // A kill has been acknowledged, so it holds even if the run has ended or failed since.
+      const ended = await runOnce(deps, program, keys, nowMs, waits).catch((error: unknown) => {
+        if (program.resultIfKilled() === undefined) throw error;
+        return undefined;
+      });
+      const result = program.resultIfKilled() ?? ended;
       const copiesUntilMs = horizonMs > 0 ? deps.wallMs() + horizonMs : 0;
       if (result !== undefined) return { ...result, stored: (name) => storedKey(keys.find(name), copiesUntilMs) };
       if (waits.left === 0) allowance = WAITS_FACTOR * Math.max(1, allowance);

@@ -90,7 +90,11 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
   openStaged(script: Script, keys: readonly Uint8Array[]): StagedProgram {
     const runner = new StagedRunner(this, this.stagedLimits, script, keys);
     this.staged.add(runner);
-    return { run: runner.run.bind(runner), end: () => void this.staged.delete(runner) };
+    return {
+      run: runner.run.bind(runner),
+      resultIfKilled: () => runner.resultIfKilled(),
+      end: () => void this.staged.delete(runner),
+    };
   }
 
   kill(kind: ScriptKind): boolean {

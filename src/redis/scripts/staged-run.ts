@@ -77,6 +77,10 @@ export class StagedRunner {
     return (this.isKilled = true);
   }
 
+  resultIfKilled(): StagedResult | undefined {
+    return this.isKilled ? withoutEffects(KILLED) : undefined;
+  }
+
   /** See `StagedProgram`. */
   *run(read: ReadKey, nowMs: number, remote: RemoteKeys, isHere?: BuiltKeys): Paced<StagedResult> {
     const overlay = new TransactionOverlay();

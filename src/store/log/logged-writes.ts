@@ -14,10 +14,18 @@
  * abandons an upload logs a `drop`.
  */
 import type { Rejection, WriteRequest } from '../requests.js';
-import type { BatchWrite } from '../staged/logged-batches.js';
+import type { PlannedPiece } from '../staged/pieces.js';
 
 /** The requests that carry a value. */
 export type ValueWrite = Extract<WriteRequest, { type: 'set' | 'append' | 'overwrite' }>;
+
+/** The writes of a staged batch, from cluster version 10 on (staged/logged-batches.ts). */
+export type BatchWrite = { readonly batch: string } & (
+  | { readonly type: 'stage'; readonly piece: PlannedPiece }
+  | { readonly type: 'resolve'; readonly commits: boolean }
+  /** Executes the next step of a resolved batch. */
+  | { readonly type: 'step' }
+);
 
 export type LoggedWrite =
   | WriteRequest

@@ -7,18 +7,11 @@ import type { Fnv32 } from '../../base/fnv.js';
 import { LargeMap } from '../../base/large-map.js';
 import { lengthOf } from '../hashes/hash-answers.js';
 import type { KvDecisions } from '../kv-decisions.js';
-import type { ValueWrite } from '../log/logged-writes.js';
+import type { BatchWrite, ValueWrite } from '../log/logged-writes.js';
 import { type KvRequest, rejected, type Rejection, type WriteReply, type WriteRequest } from '../requests.js';
 import { decodePiece, type PlannedPiece } from './pieces.js';
 import { type BatchStep, executeStaged, joinEdits, StagedBatch } from './staged-batch.js';
 import { canSuspend, suspendTtl } from './suspended-ttls.js';
-
-export type BatchWrite = { readonly batch: string } & (
-  | { readonly type: 'stage'; readonly piece: PlannedPiece }
-  | { readonly type: 'resolve'; readonly commits: boolean }
-  /** Executes the next step of a resolved batch. */
-  | { readonly type: 'step' }
-);
 
 const DONE: WriteReply = { type: 'transaction', replies: [] };
 const CONFLICT: WriteReply = { type: 'transaction', replies: null };

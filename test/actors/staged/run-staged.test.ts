@@ -48,3 +48,11 @@ test.each<[string, string, number, Partial<StagedCost>]>([
   for (const name of ['runs', 'fetches', 'fetchedBytes'] as const)
     expect(cache.cost[name], name).toBeLessThanOrEqual(limits[name] ?? Infinity);
 });
+
+test('a script that is killed while its last guesses are checked writes nothing', async () => {
+  const own = new StagedStore();
+  own.onFetch = () => expect(own.engine.kill('script')).toBe(true);
+  const { reply, pieces } = await own.plan(`return r('INCR', 'new')`, PIECE_SIZES);
+  expect(reply).toMatch(/^-ERR Script killed/);
+  expect(pieces).toEqual([]);
+});
