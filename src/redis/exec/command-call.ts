@@ -2,6 +2,7 @@
  * Sends one command to the node that owns its keys, which executes it atomically (executor.ts). If it is too large for
  * one step, it is sent again as a staged batch.
  */
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { fromLatin1 } from '../../base/bytes.js';
 import type { Ask } from '../../service/ask.js';
 import type { Script } from '../../store/requests.js';
@@ -104,6 +105,8 @@ export class CommandCall implements BatchedCall {
   async byItself(ask: Ask, isStaged: boolean = this.isStaged): Promise<Reply> {
     const { client, command, args, keys } = this;
     const { features } = client.node.service;
+    // Each pass over a million arguments takes tens of milliseconds, and several have preceded this one.
+    if (this.isStaged) await nextIteration();
     checkElementSizes(command, args, features.largeElements);
     if (!features.stagedBatches) return this.withoutStaging(ask);
     try {

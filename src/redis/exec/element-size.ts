@@ -15,11 +15,12 @@ export function checkElementSizes(
   args: readonly Buffer[],
   allowsLarge: boolean,
 ): void {
+  if (!COLLECTION_GROUPS.includes(group) || !flags.includes('denyoom')) return;
   const most = allowsLarge ? LIMITS.maxElementBytes : LIMITS.maxTransactionBytes;
   let bytes = 0;
   for (const { length } of args) {
     bytes += length;
-    if (length <= most || !COLLECTION_GROUPS.includes(group) || !flags.includes('denyoom')) continue;
+    if (length <= most) continue;
     const reason = allowsLarge ? `at most ${most} are allowed` : `and ${LARGE_ELEMENTS_NOT_YET}`;
     throw new CommandError(`ERR an element has ${length} bytes, ${reason}; nothing was changed`);
   }

@@ -4,7 +4,7 @@
  */
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { forEachPaced, type Paced } from '../../base/paced.js';
+import { forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
 import { checkKey } from '../../store/request-checks.js';
 import { asStagedProgram } from '../../store/staged/staged-program.js';
@@ -12,7 +12,7 @@ import { type CommandList, isTooMuch, pendingCommands } from '../scripts/program
 import type { RedisClient } from '../server/redis-client.js';
 import { Pace } from './pacing.js';
 import { askProgram, isStoreFull } from './program-request.js';
-import { aboveLimit, argumentBytes, limitRefusal } from './unit-size.js';
+import { aboveLimit, limitRefusal } from './unit-size.js';
 
 /** Distinguishes the refusal of a staged batch from that of one step, because smaller steps may still fit. */
 export class NoMemoryToStage extends DcacheError {
@@ -51,9 +51,15 @@ function* checkAndEncode(
 ): Paced<Uint8Array> {
   const isEncoded = program instanceof Uint8Array;
   let bytes = isEncoded ? program.length : 0;
-  if (!isEncoded)
-    yield* forEachPaced(program.commands, (words) => (bytes += argumentBytes(words) - (words[0]?.length ?? 0)));
-  const refusal = limitRefusal(keys.length, Math.max(bytes, argumentBytes(keys)));
+  let count = 0;
+  for (const words of isEncoded ? [] : program.commands) {
+    // The first word is the name of the command.
+    for (let i = 1; i < words.length; i++) {
+      bytes += words[i]?.length ?? 0;
+      if (++count % ITEMS_A_PIECE === 0) yield;
+    }
+  }
+  const refusal = limitRefusal(keys.length, bytes);
   if (refusal !== undefined) throw refusal;
   yield* forEachPaced(keys, (key) => {
     checkKey(key);
