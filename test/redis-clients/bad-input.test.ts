@@ -48,13 +48,16 @@ test('a large value that is announced and does not come holds nobody up', async 
   await expectOthersServed();
 });
 
-test('a value that is too large is refused after its last byte, and the connection goes on', async () => {
+test.each([
+  [70, /^-ERR the value has 73400320 bytes, at most \d+ are allowed/],
+  [258, /^-ERR the request has 2705326\d\d bytes, at most \d+ are allowed/],
+])('a value of %i MiB is refused after its last byte, and the connection goes on', async (mebibytes, refusal) => {
   const client = await connect();
-  const length = 70 * 1024 * 1024;
+  const length = mebibytes * 1024 * 1024;
   client.send(`*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$${length}\r\n`);
   client.send(Buffer.alloc(length));
   client.send('\r\nPING\r\n');
-  expect(await client.reply()).toMatch(/^-ERR the request has 734003\d\d bytes, at most \d+ are allowed/);
+  expect(await client.reply()).toMatch(refusal);
   expect(await client.reply()).toBe('+PONG\r\n');
   expect(await client.ask('EXISTS', 'large')).toBe(':0\r\n');
 });

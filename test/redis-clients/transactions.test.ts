@@ -59,13 +59,12 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     });
   }
 
-  test('more than a transaction holds is done in order, and refused behind a WATCH before anything is done', async () => {
+  test('a transaction may exceed one step, and WATCH guards it', async () => {
     const half = 'x'.repeat(600 * 1024);
     const large = ['MULTI', `SET {t}a ${half}`, `SET {t}b ${half}`, 'STRLEN {t}a', 'EXEC'];
     expect((await ask(...large)).at(-1)).toBe('*3 +OK +OK :614400');
-    expect((await ask('DEL {t}a {t}b', 'WATCH {t}a', ...large)).at(-1)).toMatch(
-      /^-ERR the transaction has \d+ bytes, at most 1048576 are allowed; nothing was changed$/,
-    );
+    expect((await ask('DEL {t}a {t}b', 'WATCH {t}a', ...large)).at(-1)).toBe('*3 +OK +OK :614400');
+    expect((await ask('WATCH {t}a', 'DEL {t}a {t}b', ...large)).at(-1)).toBe('*-1');
     expect(await ask('EXISTS {t}a {t}b')).toEqual([':0']);
   });
 
