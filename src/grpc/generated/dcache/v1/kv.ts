@@ -396,7 +396,7 @@ export interface KvRequest {
   /**
    * For set, append and overwrite on a Session, the total size of a value that is empty here and follows in pieces once
    * the node has granted it. 0 means that the value is inline. Use it only if the node has announced that it accepts
-   * pieces.
+   * pieces. Between nodes, the program of a staged batch and its result travel in the same way.
    */
   valueBytes: number;
 }
