@@ -29,6 +29,7 @@ import type { EntryOutcome, WritePath } from './write-path.js';
 const MAX_PROGRAMS = 8;
 const ENTRY_TIMEOUT_MS = 2 * LIMITS.defaultRequestTimeoutMs;
 const RETRY_MS = 20;
+const MAX_OVERLAP_MS = 500;
 
 export interface StagedPathDeps {
   readonly engine: ScriptEngine | undefined;
@@ -72,6 +73,8 @@ export class StagedPath {
   /** While it is positive, requests that have waited for a lock are on their way to the log, and programs wait. */
   private yielding = 0;
   private lastBatch = 0;
+  /** When the store last ceased to be without batches, and by which. */
+  private busy = { sinceMs: -Infinity, first: '' };
 
   constructor(deps: StagedPathDeps) {
     this.deps = deps;
@@ -147,13 +150,19 @@ export class StagedPath {
     const { pending, holder } = running;
     if (engine === undefined) throw noScripts();
     const { script } = pending.request;
-    const source = this.sourceFor(running, horizonMs);
+
     holder.isWounded = false;
-    const { keys: declared, program } = await inSlices(source, splitStagedProgram(script.program));
-    await this.lockAll(running, declared, source);
-    if (writes.hasQueue || writes.isInProgress) await this.log([]);
+    const { keys: declared, program } = await inSlices(
+      { pause: () => this.pause(running) },
+      splitStagedProgram(script.program),
+    );
+    await this.lockAll(running, declared);
+    // An entry lets the writes in flight finish, and expires what was due before the request (I2).
+    const needsEntry = writes.hasQueue || writes.isInProgress || store.isUpkeepDueAt(this.deps.readTimeMs());
+    if (needsEntry && (await this.log([])) !== undefined) throw new Conflict();
     await this.until(running, () => !this.deps.isWithinEntry());
     holder.isOvertaken = false;
+    const source = this.sourceFor(running, horizonMs);
     const wallMs = (): number => this.deps.readTimeMs() - store.clockOffsetMs;
     const seed = wallMs() * 1024 + (holder.serial % 1024);
     // An overtaken run goes on to its end, so that the next one begins with all its keys locked.
@@ -182,8 +191,9 @@ export class StagedPath {
 
   private async commit(running: Running, pieces: Iterable<PlannedPiece>): Promise<void> {
     const { pending, holder, term } = running;
-    await this.until(running, () => !this.deps.defersBatches());
+    await this.until(running, () => !this.deps.defersBatches() && !this.owesGap);
     const batch = (holder.batch = `${term}.${++this.lastBatch}`);
+    if (this.deps.store.batches.isEmpty) this.busy = { sinceMs: this.deps.scheduler.nowMs(), first: batch };
     for (const piece of pieces) {
       requireDone(await this.log([{ type: 'stage', batch, piece }]));
       this.deps.metrics.counter('stagedEntries', { phase: 'stage' }).add();
@@ -240,21 +250,17 @@ export class StagedPath {
     const nowMs = this.deps.readTimeMs();
     const describe = (key: Uint8Array): KeySnapshot | null =>
       snapshotOf(reader, key, { nowMs, mostBytes: 0, horizonMs, takers: watch?.takersOf(key) ?? 0 }) ?? null;
-    const source: KeySource = {
+    return {
       areTogether: () => true,
       skewOf: () => 0,
       isLocal: () => true,
       tryLock: (key) => (locks.tryLock(running.holder, key) ? describe(key) : undefined),
       tryRead: (read) => store.read(read, nowMs),
-      pause: async () => {
-        await new Promise<void>((resolve) => scheduler.nextIteration(resolve));
-        this.check(running);
-      },
+      pause: () => this.pause(running),
       fetch: async (reads, receiver) => {
         await this.lockAll(
           running,
           reads.map(({ key }) => key),
-          source,
         );
         for (const read of reads) if (read.type === 'inspect') receiver.onLocked(read.key, describe(read.key));
         for (const read of reads.filter((each) => each.type === 'get')) {
@@ -262,17 +268,16 @@ export class StagedPath {
           if (reply.type === 'get') receiver.onValue(read, reply);
           else if (reply.type === 'rejected' && reply.code === 'VALUE_TOO_LARGE') receiver.onTooLarge(read);
           else throw new Conflict();
-          await source.pause();
+          await this.pause(running);
         }
       },
     };
-    return source;
   }
 
-  private async lockAll(running: Running, keys: readonly Uint8Array[], source: KeySource): Promise<void> {
+  private async lockAll(running: Running, keys: readonly Uint8Array[]): Promise<void> {
     const tryLock = (key: Uint8Array): boolean => this.yielding === 0 && this.deps.locks.tryLock(running.holder, key);
     for (const [i, key] of keys.entries()) {
-      if (i % ITEMS_A_PIECE === 0) await source.pause();
+      if (i % ITEMS_A_PIECE === 0) await this.pause(running);
       if (!tryLock(key)) await this.until(running, () => tryLock(key));
     }
   }
@@ -283,12 +288,24 @@ export class StagedPath {
     if (running.holder.isOvertaken) throw new Conflict();
   }
 
+  /** Scans at any node wait for a moment without batches, so batches must not overlap for ever (I55). */
+  private get owesGap(): boolean {
+    const { batches } = this.deps.store;
+    const { sinceMs, first } = this.busy;
+    return !batches.isEmpty && !batches.all.has(first) && this.deps.scheduler.nowMs() - sinceMs > MAX_OVERLAP_MS;
+  }
+
   private isWanted({ pending, term }: Running): boolean {
     return !pending.settled && this.deps.term() === term;
   }
 
   private check(running: Running): void {
     if (running.holder.isWounded || !this.isWanted(running)) throw new Conflict();
+  }
+
+  private async pause(running: Running): Promise<void> {
+    await new Promise<void>((resolve) => this.deps.scheduler.nextIteration(resolve));
+    this.check(running);
   }
 
   private async until(running: Running, holds: () => boolean): Promise<void> {

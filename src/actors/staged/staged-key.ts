@@ -86,6 +86,8 @@ export class StagedKey extends FetchedKey {
     const ahead = Math.min(2 ** this.roundTrips++ - 1, MAX_READ_AHEAD);
     this.scanPagesAhead = ahead;
     for (const read of wantedReads?.values() ?? []) if (!this.isWhole || read.hash?.type === 'page') yield read;
+    if (wantedReads?.size === 1 && !this.isWhole)
+      for (const read of wantedReads.values()) yield* this.rangesAfter(read, ahead);
     if (of === undefined || wantedFields === undefined || this.isWhole) return;
     const averageBytes = valueBytes / fieldCount;
     const maxPages = of === 'hash' || of === 'set' ? 0 : Math.min(ahead, (32 * PART_BYTES) / averageBytes);
@@ -138,6 +140,16 @@ export class StagedKey extends FetchedKey {
     const { of } = this.snapshot;
     if (of === undefined) return { type: 'get', key, range: { first: from, last: from + PART_BYTES - 1 } };
     return { type: 'get', key, hash: { type: 'page', from, limit: FIELDS_PER_PAGE, of } };
+  }
+
+  /** A command such as BITCOUNT reads a long string in ranges of one length. */
+  private *rangesAfter({ key, range }: GetRequest, count: number): Generator<GetRequest, void> {
+    const { valueBytes } = this.snapshot;
+    const length = range === undefined || range.first < 0 ? 0 : range.last - range.first + 1;
+    if (range === undefined || length < PART_BYTES / 8) return;
+    const end = Math.min(valueBytes, range.last + 1 + count * length);
+    for (let first = range.last + 1; first < end; first += length)
+      yield { type: 'get', key, range: { first, last: Math.min(first + length, valueBytes) - 1 } };
   }
 
   private followUp(read: GetRequest): void {

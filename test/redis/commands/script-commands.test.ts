@@ -10,6 +10,7 @@ import type { KvReply, KvRequest } from '../../../src/store/requests.js';
 import { isScripted } from '../../../src/store/scripts.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import { request, type RedisSocket } from '../../support/redis-socket.js';
+import { until } from '../../support/until.js';
 import { waitFor } from '../../support/wait-for.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
 
@@ -105,7 +106,7 @@ describe('a script that exceeds one step', () => {
       "#!lua name=a\nredis.register_function('spin', function() while true do end end)",
     );
     client.send(request(...words));
-    await waitFor('the script is killed', async () => (await other.ask(command, 'KILL')) === '+OK\r\n');
+    await until('the script is killed', async () => (await other.ask(command, 'KILL')) === '+OK\r\n');
     expect(await client.reply()).toMatch(/^-ERR Script killed by user/);
     expect(await other.ask(command, 'KILL')).toBe(NOT_BUSY);
   });

@@ -1,6 +1,6 @@
 /** Forces failures and conflicts at each step of a staged batch (docs/internals/staged-batches.md). */
 import { assert } from '../../../src/base/assert.js';
-import { fromLatin1 } from '../../../src/base/bytes.js';
+import { EMPTY_BYTES, fromLatin1 } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { requestFor } from '../../../src/redis/exec/program-request.js';
 import { encodeProgram } from '../../../src/redis/scripts/program.js';
@@ -238,6 +238,7 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
     const requests = [setOf(B, '2'), programOf([`incr ${C}other`, `incr ${B}`]), { type: 'count' } as const];
     const waiting = [B, C].flatMap((key) => requests.map((request) => askPatiently(sim.primary(key), request, 1_500)));
     sim.expect('other keys are served', await sim.exec(`incr ${B}free`, `incr ${A}free`), [1, 1]);
+    sim.expect('a waiting transaction holds up no other', await sim.exec(`get ${C}other`, `incr ${A}free`), [null, 2]);
     await sim.pass(4_000);
     await stage.release();
     sim.expect(
@@ -289,6 +290,27 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
         sim.expect('I50: a count sees no part of a batch', 'keys' in reply && [0, 42].includes(reply.keys));
       };
       await Promise.all([batch, ...times(50, (i) => sim.pass(2 * i).then(probe))]);
+    },
+
+    'a key has just expired when a batch writes it': async (sim) => {
+      for (let i = 0; i < 10; i++) {
+        await sim.exec(`hset ${A}${i} old 1`, `pexpire ${A}${i} 20`);
+        await sim.pass(22);
+        await sim.stage(`hset ${A}${i} new 1`);
+        sim.expect('I2: a batch sees no expired key', await sim.exec(`hkeys ${A}${i}`), [['new']]);
+      }
+    },
+
+    'a dump meets batches that overlap': async (sim) => {
+      const state = { isDone: false };
+      const writers = times(4, async (i) => {
+        while (!state.isDone) await sim.stage(...padding(`${A}${i}`, 30 + 7 * i));
+      });
+      await sim.pass();
+      const scan = { type: 'scan', prefix: EMPTY_BYTES, cursor: EMPTY_BYTES, limit: 1, withValues: true } as const;
+      sim.expect('I55: batches starve no scan', !((await sim.ask(sim.follower, scan)) instanceof DcacheError));
+      state.isDone = true;
+      await Promise.all(writers);
     },
 
     'a flush meets a batch': async (sim) => {

@@ -3,11 +3,12 @@
  * (docs/internals/staged-batches.md, I52 and I53).
  */
 import { toLatin1 } from '../../../base/bytes.js';
+import { DcacheError } from '../../../base/errors.js';
 import { errorFields } from '../../../base/log.js';
 import type { RequestOf } from '../../../store/commands/command.js';
 import { lengthOf } from '../../../store/hashes/hash-answers.js';
 import { NO_EFFECTS } from '../../../store/log/effects.js';
-import type { KeyRequest, KeyWrite } from '../../../store/requests.js';
+import { ALWAYS, type KeyRequest, type KeyWrite } from '../../../store/requests.js';
 import type { FragmentRun } from '../../../store/segments/values.js';
 import { decodePiece, type PlannedPiece } from '../../../store/staged/pieces.js';
 import { type BatchStep, executeStaged, joinEdits } from '../../../store/staged/staged-batch.js';
@@ -55,10 +56,11 @@ export class BatchWrites {
     this.deps = deps;
   }
 
-  /** Answers whether a batch may begin staging, which would keep a resync or a backup waiting. */
+  /** Answers whether a batch may begin staging, which would keep a resync, a scan or a backup waiting. */
   onAdmit(pending: PendingRequest): void {
     const { primary, transactions, scheduler } = this.deps.partition;
-    const mustWait = primary.delaysResync || transactions.gate.defersBatches(scheduler.nowMs());
+    const mustWait =
+      primary.delaysResync || this.deps.locks.delaysScan || transactions.gate.defersBatches(scheduler.nowMs());
     reply(pending, beginResponse('yes').uint8(Number(!mustWait)));
   }
 
@@ -187,9 +189,17 @@ export class BatchWrites {
     const { store } = partition.primary;
 
     const upload = (applying.upload ??= { run: store.beginRun(part.key, lengthOf(step.value), nowMs), parts: 0 });
-    const { index } = service.change(() => store.addToRun(upload.run, part.value));
-    upload.parts++;
-    this.onLogged(applying, index);
+    try {
+      this.onLogged(applying, service.change(() => store.addToRun(upload.run, part.value)).index);
+      upload.parts++;
+    } catch (error) {
+      // The store has run out of segment numbers, as in `executeStaged`.
+      if (!(error instanceof DcacheError && error.code === 'STORE_FULL')) throw error;
+      partition.logger.error({ reason: error.message }, 'a key of a staged batch was dropped');
+      service.change(() => store.dropRun(upload.run));
+      applying.upload = undefined;
+      applying.step = { ...step, value: [], writes: [{ type: 'delete', key: part.key, condition: ALWAYS }] };
+    }
     this.later(applying);
   }
 

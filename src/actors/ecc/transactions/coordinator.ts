@@ -33,6 +33,7 @@ const MOST_ATTEMPTS = 16;
 /** Staged batches have slots of their own, because they take long and may hold much memory. */
 const MAX_STAGED_ATTEMPTS = 4;
 const BACKOFF_MS = 20;
+const MAX_LOCKED_BACKOFF_MS = 1_000;
 /** The failures of a message after which another attempt may succeed. */
 const TRANSIENT: readonly ErrorCode[] = [
   'NO_LEADER',
@@ -62,6 +63,8 @@ export class Coordinator {
   private readonly staged: Lane = { queues: new Map(), freeSlots: MAX_STAGED_ATTEMPTS, waitingForSlot: [] };
   private readonly running = new Set<string>();
   private lastSerial = 0;
+  /** The number of programs that wait for a staged batch. */
+  private lockedOut = 0;
 
   constructor(deps: PartitionServiceDeps, service: Serving, resolver: Resolver, local: BatchReads) {
     this.local = local;
@@ -94,9 +97,9 @@ export class Coordinator {
 
   /**
    * Settles the requests, or returns them to the router. Never rejects.
-   * @param waiting The requests that have left the queue with them.
+   * @param isQueued Whether other programs wait for them.
    */
-  private async complete(lane: Lane, all: readonly Queued[], waiting = all): Promise<void> {
+  private async complete(lane: Lane, all: readonly Queued[], isQueued = true): Promise<void> {
     const { scheduler, transactions } = this.deps;
     let failedMs: number | undefined;
     for (let tries = 0; ; tries++) {
@@ -108,17 +111,29 @@ export class Coordinator {
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
       lane.freeSlots++;
       lane.waitingForSlot.shift()?.();
-      if (next === 'separate') for (const queued of batch) await this.complete(lane, [queued], waiting);
+      if (next === 'separate') for (const queued of batch) await this.complete(lane, [queued]);
       if (next === 'separate' || next === 'done') return;
       if (next === 'locked') {
-        const behind = all[0] && lane.queues.get(toLatin1(all[0].request.key));
-        for (const { pending } of waiting.concat(behind ?? [])) pending.onLockWait(scheduler.nowMs());
-      } else transactions.metrics.counter('transactionAborts', { reason: next }).add();
+        // The others of their queue may need no locked key.
+        if (isQueued) return batch.forEach((queued) => void this.complete(lane, [queued], false));
+        await this.waitForBatch(batch);
+        continue;
+      }
+      transactions.metrics.counter('transactionAborts', { reason: next }).add();
       await new Promise<void>((resolve) => {
         if (next === 'conflict') scheduler.nextIteration(resolve);
         else scheduler.after(BACKOFF_MS, resolve);
       });
     }
+  }
+
+  /** Many waiting programs ask less often, so that they leave the CPU to the batch. */
+  private async waitForBatch(programs: readonly Queued[]): Promise<void> {
+    const { scheduler } = this.deps;
+    for (const { pending } of programs) pending.onLockWait(scheduler.nowMs());
+    const delayMs = Math.min(BACKOFF_MS + 4 * this.lockedOut++, MAX_LOCKED_BACKOFF_MS);
+    await new Promise<void>((resolve) => scheduler.after(delayMs, resolve));
+    this.lockedOut--;
   }
 
   private async attempt(batch: readonly Queued[], tries: number, horizonMs: number): Promise<Next> {

@@ -24,6 +24,7 @@ export class PartitionLocks {
   private readonly arrivals = new WeakMap<PendingRequest, number>();
   /** The flushes that have begun or wait for intents. They delay new locks. */
   private flushes: PendingRequest[] = [];
+  private delayedScans: PendingRequest[] = [];
 
   constructor(deps: PartitionServiceDeps, steps: RequestSteps) {
     this.deps = deps;
@@ -50,6 +51,8 @@ export class PartitionLocks {
     const arrival = this.arrivals.get(pending) ?? table.lastSerial;
     const blockers = this.blockersOf(request, arrival);
     if (blockers.length === 0) return false;
+    if (!('key' in request) && blockers.some(({ batch, serial }) => batch !== undefined && serial > arrival))
+      this.delayedScans.push(pending);
     this.arrivals.set(pending, arrival);
     const isParked = this.woundOrWait(
       pending,
@@ -80,6 +83,12 @@ export class PartitionLocks {
       return true;
     }
     return this.woundOrWait(pending, others, ageMs, (grant) => isOlder(message, grant));
+  }
+
+  /** Whether a scan or count waits for a batch that came after it. Further batches would starve it. */
+  get delaysScan(): boolean {
+    this.delayedScans = this.delayedScans.filter(({ settled }) => !settled);
+    return this.delayedScans.length > 0;
   }
 
   /** Returns whether the grant may take the key without waiting or wounding. */
