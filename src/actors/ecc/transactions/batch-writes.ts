@@ -46,6 +46,8 @@ interface Applying {
   /** The most writes in the next entry, and the segments that have been rebuilt for it. */
   maxWrites: number;
   rebuilt: readonly number[];
+  /** The change of the partition's live bytes by the steps so far. */
+  growthBytes: number;
   waitsForMemorySinceMs?: number | undefined;
 }
 
@@ -111,7 +113,7 @@ export class BatchWrites {
     const { batch, intent } = grant;
     if (intent === undefined || batch?.staged.isResolved !== true || batch.isApplying) return;
     batch.isApplying = true;
-    this.later({ grant, batch, intent, indexes: [], maxWrites: Infinity, rebuilt: [] });
+    this.later({ grant, batch, intent, indexes: [], maxWrites: Infinity, rebuilt: [], growthBytes: 0 });
   }
 
   private later(applying: Applying, delayMs = 0): void {
@@ -173,12 +175,17 @@ export class BatchWrites {
       }
       primary.setNote(batchNoteName(grant.id), staged.pieces.size > 0 ? batch.headNote(intent) : undefined);
     };
+    const { table } = primary.store.partition;
+    const liveBytesBefore = table.liveBytes;
     this.onLogged(applying, this.log(writes, nowMs, recordPosition, upload?.run));
+    applying.growthBytes += table.liveBytes - liveBytesBefore;
     if (staged.state === 'committed') partition.transactions.metrics.counter('stagedEntries', { phase: 'apply' }).add();
     service.news.onCommitted(primary.commitIndex);
     applying.maxWrites = applying.step === undefined ? Infinity : 2 * count;
     if (primary.store.owesCleaning) service.change(() => primary.store.catchUp(CLEANING_BYTES));
     if (staged.pieces.size > 0) return this.later(applying);
+    // Growth was charged to the consumers' reserve during staging. What a batch such as a large XACK frees returns to it.
+    if (applying.growthBytes < 0) this.deps.steps.onConsumerWrite(applying.growthBytes);
     locks.table.release(grant);
     locks.table.wake();
   }
