@@ -137,13 +137,13 @@ describe('a pipeline', () => {
 });
 
 test('an MGET whose values are more than may be is refused before all of them have been read', async () => {
-  port.cache.clusterVersion = UNSTAGED_VERSION;
   const value = new Uint8Array(1024 * 1024);
   const large = await FakeRedisPort.open((one) => {
     asked.push({ request: one, place: () => undefined, answer: () => undefined, fail: () => undefined });
     return Promise.resolve({ type: 'get', value, version: 1 });
   });
   try {
+    large.cache.clusterVersion = UNSTAGED_VERSION;
     const other = await large.connect();
     const reply = await other.ask('MGET', ...Array.from({ length: 12_000 }, () => 'a'));
     expect(reply).toBe('-ERR the values exceed 268435456 bytes; request fewer keys at a time\r\n');
