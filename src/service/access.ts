@@ -234,6 +234,10 @@ export class AuthContext {
     this.login = undefined;
   }
 
+  get needsLogin(): boolean {
+    return !this.isFree() && !this.mustWait && this.user === undefined;
+  }
+
   /** Whether the client's permissions are not known yet. */
   get mustWait(): boolean {
     return !this.access.isKnown && this.options.identity.node !== 'proven';

@@ -35,6 +35,9 @@ import { ANY_KEY, routingKeys } from './unstorable-keys.js';
 const loadsScript = ({ command, args }: QueuedCommand): boolean =>
   command.name === 'script' && args[0]?.toString().toLowerCase() === 'load';
 
+/** The replies of commands that have run before their unit, which may be built several times. */
+const EARLY_REPLIES = new WeakMap<QueuedCommand, Reply>();
+
 /** One command of a transaction. Without `keys` it runs on this node, after the others. */
 interface Step {
   readonly queued: QueuedCommand;
@@ -70,7 +73,7 @@ export async function tryAtomically(
 ): Promise<Outcome | undefined> {
   const { features } = client.node.service;
   if (!features.transactions || !queued.some(usesKeys)) return undefined;
-  const steps = await stepsOf(client, queued, keyLists);
+  const steps = await stepsOf(client, queued, keyLists, watched.length > 0);
   if (steps === undefined) return undefined;
   const unit = await new Pace().through(unitOf(client, steps, watched));
   if (unit.keys.length === 0 || !canBeAtomic(client, unit.keys)) return undefined;
@@ -171,11 +174,16 @@ async function stepsOf(
   client: RedisClient,
   all: readonly QueuedCommand[],
   keyLists: ListedKeys | undefined,
+  isWatched: boolean,
 ): Promise<readonly Step[] | undefined> {
   const listsScripts = client.node.service.features.scriptsInTransactions;
   const steps: Step[] = [];
   const pace = new Pace();
   let { database } = client;
+  let unsentLists = keyLists;
+  // Libraries are outside the atomic unit, so a change that a later FCALL needs cannot wait for a check of watched keys.
+  const runsLibrariesFirst = !isWatched && client.node.service.features.stagedBatches && spansPartitions(client);
+  const lastCall = runsLibrariesFirst ? all.findLastIndex(({ command }) => command.name.startsWith('fcall')) : -1;
   for (const queued of all) {
     const { command, args } = queued;
     if (steps.length % ITEMS_A_PIECE === ITEMS_A_PIECE - 1) await pace.pause();
@@ -183,9 +191,18 @@ async function stepsOf(
     if (isEval(queued) && !listsScripts) return undefined;
     // A later EVALSHA needs the script now. Loading it again for the reply has no further effect.
     if (loadsScript(queued)) await client.run(queued);
+    if (command.name === 'function' && steps.length < lastCall) {
+      const reply = EARLY_REPLIES.get(queued) ?? (await client.run(queued));
+      EARLY_REPLIES.set(queued, reply);
+      steps.push({ queued, reply });
+      continue;
+    }
     try {
       let listed = listsScripts && command.buildsKeys?.(args) === true ? listedKeyBuilder(client, queued) : undefined;
-      if (isEval(queued)) listed = await listedEval(client, queued, database, keyLists);
+      if (isEval(queued)) {
+        listed = await listedEval(client, queued, database, unsentLists);
+        unsentLists = undefined;
+      }
       if (listed !== undefined) steps.push({ queued, keys: listed.keys, listed });
       else
         steps.push(

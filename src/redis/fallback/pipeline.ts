@@ -47,6 +47,16 @@ export async function tryBulkLoad(
   return runAsPipeline(client, queued);
 }
 
+/** Returns whether a command of a bulk load that cannot be staged may be split, and logs it if so. */
+export function splitsInBulkLoad(client: RedisClient, queued: QueuedCommand): boolean {
+  if (!client.isExecuting || !isBlind(queued)) return false;
+  client.logger.warn(
+    { client: client.address, command: queued.command.name },
+    'a blind write of a transaction exceeds the free memory, and runs in steps',
+  );
+  return true;
+}
+
 /** Returns whether the command must neither overtake nor be overtaken by any other. */
 const isBarrier = (queued: QueuedCommand | undefined): boolean =>
   queued === undefined ||

@@ -3,6 +3,7 @@ import { toLatin1 } from '../../base/bytes.js';
 import { isTimeSliced } from '../exec/command.js';
 import { isEval, writes } from '../exec/queued-commands.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
+import { mayFreeMemory } from './command-in-steps.js';
 import { NO_RETRIES, possibleRetries, type Retries } from './program-retries.js';
 
 interface Step {
@@ -26,7 +27,10 @@ export function retriesFor(
   if (steps.some(({ queued, listed }) => listed !== undefined && isEval(queued))) kinds.add('upToCount');
   // Nodes that know no delivery limits cannot run a transaction in time slices either.
   if (!possibleRetries(node.service).mayLimit) return NO_RETRIES;
-  if (kinds.size === 0) return { maySlice: areTogether && consumesRanges(steps), mayLimit: false };
+  const onlyFrees =
+    node.service.features.stagedBatches &&
+    steps.every(({ queued }) => !writes(queued) || mayFreeMemory(queued.command));
+  if (kinds.size === 0) return { maySlice: onlyFrees || (areTogether && consumesRanges(steps)), mayLimit: false };
   return { maySlice: true, mayLimit: isWatched || node.service.features.stagedBatches || !kinds.has('wholeCount') };
 }
 

@@ -102,6 +102,8 @@ export class ProgramRun {
     meter: Meter,
     published: PublishedMessage[],
   ): ExecutorDeps {
+    // The first script of a transaction carries the key lists of all.
+    if (scope?.lists !== undefined) this.lists ??= new KeyLists(scope, this.overlay);
     return {
       table: this.engine.table,
       overlay: this.overlay,

@@ -106,7 +106,9 @@ export class UnstagedRun extends OneStepRun {
     if (transactionRefusal(writes, () => undefined, this.engine.features.largeElements) !== undefined)
       return tooLarge();
     if (fitsAnEntry(this.effects)) return { ...answer, events: answer.events ?? [] };
-    return quota.largest > 1 ? TOO_MUCH : stopped('the script changes too many keys or bytes');
+    return quota.largest > 1 || this.engine.features.stagedBatches
+      ? TOO_MUCH
+      : stopped('the script changes too many keys or bytes');
   }
 
   private *sliceProgram({ program, readsOnly }: Script, keys: readonly Uint8Array[]): Paced<ScriptAnswer> {
@@ -170,6 +172,7 @@ export class UnstagedRun extends OneStepRun {
 
   protected override stoppedBy(error: unknown): ScriptAnswer {
     if (error instanceof NeedsSlicing) return { encodedReply: NEEDS_SLICING, isStopped: true };
+    if (this.engine.features.stagedBatches) return super.stoppedBy(error);
     const isOversized = error instanceof AnswerTooLong || error instanceof Stopped;
     if (error instanceof DeliveryTooLarge || (isOversized && this.run.quota.largest > 0)) return TOO_MUCH;
     if (error instanceof AnswerTooLong)
@@ -193,7 +196,8 @@ export class UnstagedRun extends OneStepRun {
   }
 
   protected override onLongSource(source: string): void {
-    checkSourceSize(source, LIMITS.maxOneStepScriptBytes);
+    if (this.engine.features.stagedBatches) super.onLongSource(source);
+    else checkSourceSize(source, LIMITS.maxOneStepScriptBytes);
   }
 
   protected override hostFor(executor: Executor): ScriptHost {
@@ -236,7 +240,8 @@ export class UnstagedRun extends OneStepRun {
 
   protected override scriptMeter({ scope }: Program): Meter {
     return {
-      refusesLarge: false,
+      // At a full store this route stands in for a staged run, so a script must not see its limits as errors.
+      refusesLarge: this.engine.features.stagedBatches,
       onBytes: (bytes, fields) => {
         this.lua.interpreter.machine.step(stepsOfWork(bytes, fields));
         // One large element cannot be divided.

@@ -331,8 +331,11 @@ export class RedisConnection implements Holder, SocketReader {
   private nextRequest(): RedisRequest | undefined {
     try {
       const request = this.parser.next();
-      if (request === undefined) this.countHeldBytes();
-      return request;
+      if (request !== undefined) return request;
+      if (this.parser.heldBytes > LIMITS.maxClientMessageBytes && this.client.authContext.needsLogin)
+        throw new ProtocolError('too big request before authentication');
+      this.countHeldBytes();
+      return undefined;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.tell(errorReply(`ERR Protocol error: ${error.message}`));

@@ -151,6 +151,39 @@ test('a store without memory for staging still pops and deletes, but adds nothin
   expect(await run('DBSIZE')).toBe(0);
 });
 
+test.each([
+  "redis.call('DEL','first')return(#redis.call('SMEMBERS',KEYS[1]))",
+  "redis.call('DEL','first')local n=0 while(n<1e7)do n=n+1 end",
+])('a script that only a staged batch can run is refused whole without memory for one: %s', async (script) => {
+  await client.ask('SADD', 's', ...NAMES.map((name) => name.padEnd(300)));
+  await run('SET first 1');
+  refusal = 'STORE_FULL';
+  expect(await client.ask('EVAL', script, '1', 's')).toMatch(/^-OOM/);
+  expect(await run('EXISTS first')).toBe(1);
+});
+
+test('a bulk load without memory for staging splits its large commands', async () => {
+  refusal = 'STORE_FULL';
+  expect(await run('MULTI; SET k v; RPUSH l * ~ ~ ~; SADD s *; EXEC')).toEqual(['OK', 5_003, 5_000]);
+});
+
+test('the scripts of a transaction share one copy of what KEYS finds', async () => {
+  await run('MSET *');
+  routes = [];
+  const scripts = Array.from({ length: 3 }, (_, i) => `EVAL return(#redis.call('KEYS','a${i + 1}???')) 1 k`);
+  expect(
+    await lastReply(client, 'MULTI', ...Array<string>(200).fill('EVAL return(1) 1 k'), ...scripts, 'EXEC'),
+  ).toEqual([...Array<number>(200).fill(1), 500, 500, 500]);
+  expect(routes).not.toContain('staged');
+});
+
+test('a client that has not logged in cannot send a request of the largest size', async () => {
+  access.setUsers([{ name: 'app', role: 'write', needsNoPassword: false, passwords: [], prefixes: [] }]);
+  client.send(`*2\r\n$4\r\nECHO\r\n$${LIMITS.maxAtomicBytes}\r\n`);
+  client.send(Buffer.alloc(LIMITS.maxClientMessageBytes));
+  expect(await client.reply()).toMatch(/^-ERR Protocol error: too big request before authentication/);
+});
+
 test('a node that does not know the cluster version waits for it', async () => {
   [access.isKnown, access.isOpen, port.cache.clusterVersion] = [false, false, 0];
   const waiting = vi.spyOn(access, 'onceKnown');

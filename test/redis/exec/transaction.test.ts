@@ -68,6 +68,22 @@ describe.each<[string, readonly string[], string | RegExp]>([
   });
 });
 
+test('a function is called as the commands before it in the transaction have left it', async () => {
+  const load = (result: number): Promise<string> =>
+    client.ask(
+      'FUNCTION',
+      'LOAD',
+      'REPLACE',
+      `#!lua name=lib\nredis.register_function('f', function() return ${result} end)`,
+    );
+  await load(1);
+  await ask('MULTI');
+  await ask('FCALL f 1 a');
+  await load(2);
+  await ask('FCALL f 1 a');
+  expect(await ask('EXEC')).toBe('*3 :1 $3 lib :2');
+});
+
 test('after WATCH, a script publishes only if its transaction runs', async () => {
   const listener = await port.connect();
   await listener.ask('SUBSCRIBE', 'news');
