@@ -11,5 +11,5 @@ export const PIECE_SIZES: PieceSizes = {
   pieceBytes: LIMITS.valuePieceBytes,
   maxInFlightBytes: LIMITS.maxPieceBytesUnderWay,
   stepItems: 256,
-  stepBytes: 256 * 1024,
+  stepBytes: 128 * 1024,
 };

@@ -16,6 +16,7 @@ const REST = 2;
 export class Slices {
   private readonly scheduler: Scheduler;
   private waiting: (() => void)[] = [];
+  private readonly urgent: (() => void)[] = [];
   private isPlanned = false;
   private restsUntilMs = -Infinity;
 
@@ -28,6 +29,17 @@ export class Slices {
     this.waiting.push(piece);
     this.plan();
   }
+
+  /** Runs work for which clients wait. It gets no rest, but each piece has an event-loop iteration to itself. */
+  addUrgent(piece: () => void): void {
+    if (this.urgent.push(piece) === 1) this.scheduler.nextIteration(this.runUrgent);
+  }
+
+  private readonly runUrgent = (): void => {
+    const piece = this.urgent.shift();
+    if (this.urgent.length > 0) this.scheduler.nextIteration(this.runUrgent);
+    piece?.();
+  };
 
   private plan(): void {
     if (this.isPlanned || this.waiting.length === 0) return;

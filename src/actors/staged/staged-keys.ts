@@ -19,7 +19,7 @@ import { StagedKey } from './staged-key.js';
 
 /** A larger local value is copied in parts, like a remote one. */
 const MAX_IN_PLACE_BYTES = 4 * LIMITS.largeValueBytes;
-const ITEMS_PER_FETCH = 4_096;
+const ITEMS_PER_FETCH = 1_024;
 /** A round trip costs about as much as this many bytes in it. */
 const ROUND_TRIP_BYTES = 64 * 1024;
 

@@ -117,9 +117,10 @@ export class BatchWrites {
   }
 
   private later(applying: Applying, delayMs = 0): void {
-    const { scheduler } = this.deps.partition;
-    if (delayMs === 0) scheduler.nextIteration(() => this.applyNext(applying));
-    else scheduler.after(delayMs, () => this.applyNext(applying));
+    const { scheduler, slices } = this.deps.partition;
+    // A node is the primary of many partitions, whose steps would otherwise add up in one iteration.
+    if (delayMs === 0) slices.addUrgent(() => this.applyNext(applying));
+    else scheduler.after(delayMs, () => this.later(applying));
   }
 
   /** Logs the next entry of a batch, or waits for what that needs. */

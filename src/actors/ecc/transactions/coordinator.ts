@@ -210,6 +210,7 @@ export class Coordinator {
       mode: deps.mode === 'mark' ? 'read' : deps.mode,
       lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
       local: this.local,
+      slices: this.deps.slices,
       sizes: this.deps.pieceSizes ?? PIECE_SIZES,
       gate: this.deps.transactions.gate,
       horizonMs,

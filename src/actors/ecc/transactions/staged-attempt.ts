@@ -19,6 +19,7 @@ import { type BatchEffects, planBatch, type StepSizes } from '../../../store/sta
 import { splitStagedProgram } from '../../../store/staged/staged-program.js';
 import { type KeySnapshot, readSnapshot } from '../../data/key-snapshots.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
+import type { Slices } from '../../runtime/slices.js';
 import { Conflict, inSlices, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
 import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';
 import { Attempt, type AttemptDeps, isWritten, type Part, settleAll } from './attempt.js';
@@ -30,6 +31,7 @@ const POLL_MS = 50;
 
 export interface StagedAttemptDeps extends AttemptDeps {
   readonly local: BatchReads;
+  readonly slices: Slices;
   readonly sizes: StepSizes;
   readonly gate: TransactionGate;
   /** See `copyHorizonMs`. */
@@ -66,6 +68,7 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
     let hasFailed = false;
     const vote = async (part: Part): Promise<void> => {
       const { token } = part;
+      if (this.pieces.has(part)) await this.pause();
       for (const piece of this.pieces.get(part) ?? []) {
         if (hasFailed) return;
         await this.ask(part, { type: 'stage', id, token, piece });
@@ -106,8 +109,9 @@ export class StagedAttempt extends Attempt<StagedAttemptDeps> implements KeySour
   }
 
   override async pause(): Promise<void> {
-    await super.pause();
-    if (this.home.isOpen && !this.deps.local.isGranted(this.deps.id)) throw new Conflict();
+    const { slices, isWanted, local, id } = this.deps;
+    await new Promise<void>((resolve) => slices.addUrgent(resolve));
+    if (!isWanted() || (this.home.isOpen && !local.isGranted(id))) throw new Conflict();
   }
 
   private isHome(key: Uint8Array): boolean {
