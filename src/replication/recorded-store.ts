@@ -22,7 +22,7 @@ import {
   LOG_ENTRY_BYTES,
   visitEntry,
 } from './entry-codec.js';
-import { changeBytes, changeCost, type NoteChange, Notes } from './notes.js';
+import { changeBytes, changeCost, type NoteChange, type Notes } from './notes.js';
 import type { PartitionState } from './partition-state.js';
 
 interface RecordedStoreOptions {

@@ -4,4 +4,10 @@
  */
 import type { PieceSizes } from '../../src/actors/data/piece-sizes.js';
 
-export const SIM_PIECES: PieceSizes = { largeValueBytes: 300, pieceBytes: 2_000, maxInFlightBytes: 6_000, stepItems: 2, stepBytes: 500 };
+export const SIM_PIECES: PieceSizes = {
+  largeValueBytes: 300,
+  pieceBytes: 2_000,
+  maxInFlightBytes: 6_000,
+  stepItems: 2,
+  stepBytes: 500,
+};

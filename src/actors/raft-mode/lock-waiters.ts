@@ -1,5 +1,5 @@
 /** Holds the requests that wait for staged batches in raft mode, and keeps them from timing out (I55). */
-import { PendingRequest } from '../data/pending-request.js';
+import type { PendingRequest } from '../data/pending-request.js';
 
 export class LockWaiters<Pending extends PendingRequest = PendingRequest> {
   private waiting: Pending[] = [];

@@ -241,7 +241,7 @@ export class StagedPath {
   }
 
   private sourceFor(running: Running, horizonMs: number): KeySource {
-    const { store, locks, watch, scheduler } = this.deps;
+    const { store, locks, watch } = this.deps;
     const reader: SnapshotReader = {
       read: (read, atMs) => store.read(read, atMs),
       segmentsNeeded: () => [],

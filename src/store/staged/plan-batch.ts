@@ -100,7 +100,7 @@ function* withExplicitCreation({ writes, stored }: BatchEffects): Generator<KeyR
 
 /** Divides a change to many fields. Only its first part may create the collection, and removals come last. */
 function* partsOf(write: KeyRequest, { stepItems, stepBytes }: StepSizes): Generator<KeyRequest, void> {
-  if (write.type !== 'change-hash' || !('fields' in write.change)) return yield write;
+  if (write.type !== 'change-hash' || !('fields' in write.change)) return void (yield write);
   const { change } = write;
   const { of = 'hash' } = change;
   const maxItems = Math.min(stepItems, FIELDS_PER_WRITE);

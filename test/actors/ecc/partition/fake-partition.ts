@@ -9,7 +9,7 @@ import { SegmentStore } from '../../../../src/store/segments/segment-store.js';
 import { type Note, Notes } from '../../../../src/replication/notes.js';
 
 export class FakePartition implements LedPartition {
-readonly delaysResync = false;
+  readonly delaysResync = false;
   readonly notes = new Notes();
   readonly store: SegmentStore;
   serving = true;
