@@ -91,7 +91,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await third.eval("return #redis.call('KEYS', 'found:*')", 0)).toBe(0);
   });
 
-  test('a script may ask for many patterns, but not for ever new ones, nor for too many names', async () => {
+  test('a script may ask for many patterns and many names, but not for ever new patterns', async () => {
     const third = programs[2]!;
     await third.mset('worker:599', '1', 'chain', '1');
     const many = "local n = 0 for i = 1, 600 do n = n + #redis.call('KEYS', 'worker:' .. i) end return n";
@@ -99,7 +99,7 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     const endless = "local p = 'chain' while #redis.call('KEYS', p) > 0 do p = p .. '*' end";
     await expect(third.eval(endless, 0)).rejects.toThrow('with new patterns; nothing was changed');
     await Promise.all(Array.from({ length: 600 }, (_, i) => third.set(`long:${i}`.padEnd(1_000, '.'), '1')));
-    await expect(third.eval("return #redis.call('KEYS', 'long:*')", 0)).rejects.toThrow('use SCAN outside the script');
+    expect(await third.eval("return #redis.call('KEYS', 'long:*')", 0)).toBe(600);
   });
 
   test('a connection is listed with its database', async () => {

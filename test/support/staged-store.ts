@@ -10,6 +10,7 @@ import { finished } from '../../src/base/paced.js';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import { NodeScripts } from '../../src/redis/scripts/node-scripts.js';
 import { encodeProgram } from '../../src/redis/scripts/program.js';
+import { splitWokenKeys } from '../../src/redis/scripts/woken-keys.js';
 import type { BatchWrite, LoggedWrite } from '../../src/store/log/logged-writes.js';
 import { decodeWriteBatch, encodeWriteBatch } from '../../src/store/log/write-batch.js';
 import { type MemoryRules, NO_CAP } from '../../src/store/reclaim/memory-cap.js';
@@ -82,7 +83,10 @@ export class StagedStore {
     });
     const growthBytes = [...outcome.growth].reduce((sum, { bytes }) => sum + withKeyOverhead(bytes), 0);
     const pieces = finished(planBatch({ ...outcome, events: [], growthBytes, mayUseReserve: false }, sizes));
-    return { reply: toLatin1(outcome.encodedReply), pieces: [...pieces] };
+    return {
+      reply: toLatin1(splitWokenKeys(outcome.encodedReply)?.result ?? outcome.encodedReply),
+      pieces: [...pieces],
+    };
   }
 
   /** Yields the writes of a batch. Each must be logged before the next is taken. */
