@@ -17,11 +17,13 @@ let time: VirtualScheduler;
 /** Every link that the test has caused, oldest first. */
 let links: Record<keyof Wire, Link[]>;
 let wires: Wire[];
+let isStalled: boolean;
 
 beforeEach(() => {
   time = new VirtualScheduler();
   links = { dialing: [], accepting: [] };
   wires = [];
+  isStalled = false;
   const scheduler: Scheduler = { ...eventLoopScheduler, after: time.after.bind(time), nowMs: time.nowMs.bind(time) };
   const [dial, accept] = [Link.dial.bind(Link), Link.accept.bind(Link)];
   const record = (end: keyof Wire, link: Link): Link => {
@@ -42,8 +44,9 @@ afterEach(async () => {
 
 const openLinks = (): Link[] => ENDS.flatMap((end) => links[end]).filter(({ isOpen }) => isOpen);
 
-/** Stops all traffic without closing anything. */
+/** Stops all traffic, also that of later connections, without closing anything. */
 function stall(): void {
+  isStalled = true;
   for (const wire of wires) for (const end of ENDS) wire[end].unpipe().pause();
 }
 
@@ -60,7 +63,10 @@ describe.each(Object.entries(LINK_KINDS))('a %s link', (_, listen) => {
 
   beforeEach(async () => {
     const listening = await listen();
-    const address = await proxy(listening.address, wires);
+    const address = await proxy(listening.address, (wire) => {
+      wires.push(wire);
+      if (isStalled) stall();
+    });
     dial = () => listening.dial(address);
   });
 
@@ -92,9 +98,9 @@ describe.each(Object.entries(LINK_KINDS))('a %s link', (_, listen) => {
   });
 
   test('is closed when its handshake gets no response', async () => {
+    stall();
     dial();
     await waitFor('it connects', () => wires.length > 0);
-    stall();
     await time.advance(5_000);
     expect(links.dialing).toMatchObject([{ isOpen: false, wasEstablished: false }]);
   });

@@ -42,8 +42,8 @@ async function listen(onSocket: (socket: Socket) => void): Promise<string> {
 /** The proxy's sockets to the two ends of one link. */
 export type Wire = Readonly<Record<'dialing' | 'accepting', Socket>>;
 
-/** Starts a proxy for `address` that adds each connection to `wires`. Resolves with the proxy's address. */
-export function proxy(address: string, wires: Wire[]): Promise<string> {
+/** Starts a proxy for `address` that reports each connection before forwarding anything. Resolves with its address. */
+export function proxy(address: string, onWire: (wire: Wire) => void): Promise<string> {
   return listen((dialing) => {
     const accepting = connect(Number(address.split(':')[1]), '127.0.0.1');
     dialing.pipe(accepting).pipe(dialing);
@@ -51,7 +51,7 @@ export function proxy(address: string, wires: Wire[]): Promise<string> {
       socket.on('error', ignore);
       cleanups.push(() => socket.destroy());
     }
-    wires.push({ dialing, accepting });
+    onWire({ dialing, accepting });
   });
 }
 
