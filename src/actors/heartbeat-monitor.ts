@@ -236,6 +236,7 @@ function inShort(command: MapCommand): LogFields {
         group: command.group,
         survivors: command.survivors.map(({ nodeId }) => nodeId).join(' '),
         emptied: command.beginners.map(({ nodeId }) => nodeId).join(' '),
+        ...(command.rollBack && { rolledBackTo: command.rollBack.joinIndexes.join(' ') }),
       };
     case 'resume':
     case 'undo':
@@ -247,6 +248,7 @@ function inShort(command: MapCommand): LogFields {
     case 'replace-holder':
       return { change: command.type, group: command.group, holder: command.holder, node: command.by };
     case 'renew':
+    case 'salvage':
     case 'forget-former':
     case 'raise-floor':
     case 'acknowledge-loss':

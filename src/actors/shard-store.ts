@@ -484,6 +484,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       links: { send: (to, message) => this.links?.send(to, message) },
       lease: this.lease,
       nearRules: nearRules(this.deps.driftPercent ?? DEFAULT_ECC_TIMINGS.driftPercent, memoryRules),
+      minReplicas: this.deps.minReplicas ?? (() => 0),
       confirmsReads: this.deps.confirmsReads ?? false,
       clusterVersion: () => this.currentView?.clusterVersion ?? 0,
       scheduler: guardedScheduler(this.deps.scheduler, (task) => this.guarded(task)),

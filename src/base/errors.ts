@@ -198,6 +198,13 @@ export const ERRORS = {
   ),
   STORE_FULL: row('RESOURCE_EXHAUSTED', EXIT_UNAVAILABLE, 'not-done', false, 'The memory limit is reached.'),
   DATA_OMITTED: row('DATA_LOSS', EXIT_DATA, 'not-done', false, 'An import or export left out or changed some data.'),
+  NO_REPLICAS: row(
+    'FAILED_PRECONDITION',
+    EXIT_UNAVAILABLE,
+    'not-done',
+    false,
+    'Fewer nodes are in sync than min-replicas-to-write requires.',
+  ),
 } as const satisfies Record<string, ErrorRow>;
 
 export type ErrorCode = keyof typeof ERRORS;

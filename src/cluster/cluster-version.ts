@@ -69,7 +69,9 @@ export const CLUSTER_VERSIONS = [
   {
     version: 10,
     release: '0.5.0',
-    switchesOn: 'staged batches, which make large commands, transactions and scripts atomic',
+    switchesOn:
+      'staged batches, which make large commands, transactions and scripts atomic; ' +
+      'recovery from the copies of removed nodes; min-replicas-to-write',
   },
 ] as const satisfies readonly ClusterVersion[];
 

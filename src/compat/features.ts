@@ -93,6 +93,10 @@ export const FEATURE_VERSIONS = {
   stagedBatches: 10,
   /** Patches may extend a string beyond `LIMITS.maxValueBytes` (store/segments/extents.ts). */
   longStrings: 10,
+  /** Lost groups may use the copies of removed nodes (cluster/loss/retained-plan.ts). */
+  retainedCopies: 10,
+  /** Every primary follows `min-replicas-to-write`. */
+  minReplicas: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -374,7 +374,7 @@ function writeEcc(ecc: EccNodeReport): EccStatus {
 function writeLoss(loss: GroupLossReport): GroupLoss {
   const { over, silent, survivors, fates, missing } = loss;
   const lists = { over: [...over], silent: [...silent], survivors: [...survivors] };
-  return { ...loss, ...lists, fates: [...fates], missing: [...missing] };
+  return { ...loss, ...lists, fates: [...fates], missing: [...missing], copies: [...loss.copies] };
 }
 
 function writeMap(map: MapReport): MapResponse {

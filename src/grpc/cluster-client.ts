@@ -4,7 +4,7 @@ import type { RegistryChange } from '../cluster/membership/registry.js';
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
+import type { AcceptedLoss } from '../cluster/map/observations.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
 import type { UserReport, UserSetting } from '../service/cluster-admin.js';
@@ -143,11 +143,14 @@ export async function fetchLosses(
 
 export async function acceptLosses(
   address: string,
-  losses: readonly GroupEpoch[],
+  losses: readonly AcceptedLoss[],
   timeoutMs: number,
   dialer?: Dialer,
 ): Promise<void> {
-  const request = { dryRun: false, losses: losses.map(({ group, epoch }) => ({ group, epoch })) };
+  const request = {
+    dryRun: false,
+    losses: losses.map(({ group, epoch, rollBackTo = [] }) => ({ group, epoch, rollBackTo: [...rollBackTo] })),
+  };
   await change(address, METHODS.acceptLoss, request, timeoutMs, dialer);
 }
 

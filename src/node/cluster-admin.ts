@@ -29,7 +29,7 @@ import { checkPassword, hashPassword } from '../security/passwords.js';
 import { DcacheError } from '../base/errors.js';
 import { releaseOf } from '../cluster/cluster-version.js';
 import { type Feature, FEATURE_VERSIONS, featuresOf } from '../compat/features.js';
-import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
+import type { AcceptedLoss } from '../cluster/map/observations.js';
 import { reportLoss, type GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
 import { isPersist, PERSIST_CHOICE } from '../cluster/membership/members.js';
@@ -163,6 +163,8 @@ export class NodeAdmin implements ClusterAdmin {
   /** Commits settings that have been validated. */
   async proposeSettings(entries: readonly RegistryEntry[]): Promise<void> {
     this.requireFeature('liveSettings', 'live settings');
+    if (entries.some(([name, value]) => name === 'config:min-replicas-to-write' && Number(value) > 0))
+      this.requireFeature('minReplicas', 'limits on writes without redundancy');
     checkLimitSuffices(entries, this.deps.plane.map, this.deps.plane.currentView?.members);
     await this.registry.update(() => entries);
   }
@@ -174,7 +176,7 @@ export class NodeAdmin implements ClusterAdmin {
     );
   }
 
-  async acceptLosses(losses: readonly GroupEpoch[]): Promise<void> {
+  async acceptLosses(losses: readonly AcceptedLoss[]): Promise<void> {
     await this.atLeader(
       (control) => control.acceptLosses(losses),
       (address) => acceptLosses(address, losses, CHANGE_TIMEOUT_MS, this.deps.dialer),

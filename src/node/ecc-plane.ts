@@ -119,6 +119,7 @@ export class EccPlane implements NodePlane {
       files: new SnapshotFolder(snapshotFolder(config.dataFolder)),
       recoveryRate: settings.recoveryRate,
       memoryRules: deps.settings.memoryRules,
+      minReplicas: () => deps.settings.minReplicas,
       tryRaiseCap: (neededBytes, isRefilling) => this.tryRaiseCap(neededBytes, isRefilling),
       code: { k, m },
       scrubIntervalMs: settings.scrubIntervalMs,

@@ -56,6 +56,8 @@ class LiveMemoryRules implements MemoryRules {
 
 export class NodeSettings implements LiveSettings {
   overrides: LiveSettings['overrides'] = {};
+  /** The value of `min-replicas-to-write`. Read-only for other classes. */
+  minReplicas = 0;
   private readonly memory: LiveMemoryRules;
   private readonly packing: CompressionRules & { isOn: boolean };
   private readonly own: OwnSettings;
@@ -101,6 +103,7 @@ export class NodeSettings implements LiveSettings {
       'maxmemory-policy': REDIS_POLICY_NAMES[policy],
       'slowlog-log-slower-than': this.overrides['slowlog-log-slower-than'] ?? String(SLOW_MS * 1000),
       timeout: this.overrides.timeout ?? '0',
+      'min-replicas-to-write': String(this.minReplicas),
       compression: this.packing.isOn ? 'on' : 'off',
     };
   }
@@ -116,6 +119,7 @@ export class NodeSettings implements LiveSettings {
     const isSame = LIVE_SETTINGS.every((name) => overrides[name] === this.overrides[name]);
     if (isSame && wasLimitSet === this.wasLimitSet) return;
     this.overrides = overrides;
+    this.minReplicas = Number(overrides['min-replicas-to-write'] ?? 0);
     const { memory, own, ceilingBytes } = this;
     const { maxmemory, compression, 'maxmemory-policy': policy = '' } = overrides;
     memory.ceilingBytes = wasLimitSet ? ceilingBytes : undefined;
@@ -188,10 +192,19 @@ export class NodeSettings implements LiveSettings {
         return parseInteger(text, -1, 'microseconds');
       case 'timeout':
         return parseInteger(text, 0, 'seconds');
+      case 'min-replicas-to-write':
+        return this.parseMinReplicas(text);
       case 'compression':
         if (text === 'on' || text === 'yes') return 'on';
         return text === 'off' || text === 'no' ? 'off' : { problem: 'argument must be on or off' };
     }
+  }
+
+  private parseMinReplicas(text: string): Parsed {
+    const { ecc } = this.own;
+    if (/^\d{1,3}$/.test(text) && Number(text) <= (ecc?.m ?? 0)) return String(Number(text));
+    if (ecc === undefined) return { problem: 'argument must be 0 in raft mode, where every write reaches a majority' };
+    return { problem: `argument must be an integer from 0 to ${ecc.m}, the number of parity shards` };
   }
 
   private parseLimit(text: string): Parsed {

@@ -10,7 +10,7 @@
 import { assertNever } from '../base/assert.js';
 import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
 import type { DataReport } from '../cluster/leases/heartbeat.js';
-import type { Append, DataMessage, DataShard, ShardReply } from './messages.js';
+import type { Append, DataMessage, DataShard, ShardReply, TransferReleased } from './messages.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles, type GroupRolesDeps } from './group-roles.js';
 import type { ParityShards } from './parity-shards.js';
@@ -77,6 +77,11 @@ export class GroupReplica {
   state(position: number): PartitionState | undefined {
     this.roles.sums.forget();
     return this.roles.state(position);
+  }
+
+  /** The states from before this node left the group, which belong to no role (I60). */
+  get retainedStates(): readonly PartitionState[] {
+    return this.roles.retained.states;
   }
 
   /** Reports that a caller has changed a store that it obtained before this event-loop iteration. */
@@ -179,6 +184,9 @@ export class GroupReplica {
         if (holding.role === 'receiver') holding.receiver.onAppend(from, message);
         else this.replyNotYet(from, message);
         return;
+      case 'transfer-released':
+        if (!this.isInSync) this.roles.reusableShards?.onReleased(message);
+        return;
       case 'transfer-begin':
         if (holding.role === 'receiver') holding.receiver.onTransferBegin(from, message);
         return;
@@ -223,7 +231,10 @@ export class GroupReplica {
   /** This group's part of a DataReport. */
   report(
     nowMs: number,
-  ): Pick<DataReport, 'letGo' | 'declarations' | 'brokenJoins' | 'unacknowledged' | 'lastIndexes' | 'commitsWaiting'> {
+  ): Pick<
+    DataReport,
+    'letGo' | 'declarations' | 'brokenJoins' | 'unacknowledged' | 'lastIndexes' | 'commitsWaiting' | 'retained'
+  > {
     const { id: group, epoch } = this.group;
     const { primaries } = this.roles;
     const broken = new Set(primaries.flatMap((primary) => primary.brokenJoins()));
@@ -236,6 +247,7 @@ export class GroupReplica {
     }
     return {
       commitsWaiting: this.waitsToCommit ? [group] : [],
+      retained: this.roles.retainedReport,
       letGo: this.letGoEpoch === epoch ? [{ group, epoch }] : [],
       declarations: primaries.flatMap((primary) => primary.declarations()),
       brokenJoins: [...broken].map((joinIndex) => ({ group, joinIndex })),
@@ -247,6 +259,12 @@ export class GroupReplica {
   /** Returns the progress of the learners of the partitions of which this node is primary. */
   transfers(): readonly LearnerProgress[] {
     return this.roles.primaries.flatMap((primary) => [...primary.transfers()]);
+  }
+
+  /** Returns the messages that precede the start of a stream. Their bytes are borrowed. */
+  releasedSegments(position: number): readonly TransferReleased[] {
+    const name = { type: 'transfer-released', group: this.group.id, position } as const;
+    return this.roles.released.all().map(({ number, checksum, bytes }) => ({ ...name, number, checksum, bytes }));
   }
 
   /** Whether this node has aborted its resync because the remaining data does not fit in memory. */

@@ -4,8 +4,8 @@
  *
  * I11: a role that holds data is assumed only by a node that has the data (a replica, a complete learner, or the
  * successor of either, I29), or when the group starts empty. A primary is never a learner. A node that is out of the
- * group, or restarts its resync, keeps bytes that need not be sent again (reusable-segments.ts), but none of them is
- * known to be current.
+ * group, or restarts its resync, keeps bytes that need not be sent again (reusable-segments.ts) and its last state
+ * (retained-copy.ts), but none of that is known to be current.
  */
 import { assert, assertNever } from '../base/assert.js';
 import {
@@ -19,6 +19,7 @@ import {
   type Group,
   type GroupMember,
 } from '../cluster/map/cluster-map.js';
+import type { RetainedReport } from '../cluster/leases/heartbeat.js';
 import type { ValuePacker } from '../compression/value-packer.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
 import type { KeyHash } from '../store/index/key-hash.js';
@@ -33,10 +34,11 @@ import { KeptSums, type MemorySums } from './kept-sums.js';
 import type { NodeMemory } from './node-memory.js';
 import { ParityFolds, ParityShards } from './parity-shards.js';
 import { PartitionLog } from './partition-log.js';
-import { imageOfState, type PartitionState } from './partition-state.js';
+import { applierTo, applyThrough, imageOfState, type PartitionState } from './partition-state.js';
 import { Primary, type PartitionConfiguration } from './primary.js';
 import { RecordedStore } from './recorded-store.js';
 import { Receiver, type ReceiverConfiguration } from './receiver.js';
+import { RetainedCopy } from './retained-copy.js';
 import { TransferPace } from './transfer-pace.js';
 import { Notes } from './notes.js';
 
@@ -81,12 +83,17 @@ export class GroupRoles {
   readonly holdings: (Holding | undefined)[];
   private readonly folds: readonly (ParityFolds | undefined)[];
   /** The parity shards, if this node has a parity position. */
-  private readonly reusableShards: ReusableShards | undefined;
+  readonly reusableShards: ReusableShards | undefined;
   /** At a data position, the reusable segments of that partition. */
   private readonly candidates: SegmentCandidates;
+  /** At a data position, the segments that were being released when a parity holder was removed (I64 d). */
+  readonly released = new SegmentCandidates();
   /** The predecessor's partition images, kept until this incarnation has taken up its roles. */
   private inherited: readonly PartitionImage[] = [];
+  readonly retained = new RetainedCopy();
   private attempt = 0;
+  /** The partitions for which this attempt uses the retained state. */
+  private orphans: readonly number[] = [];
   /**
    * Set when this node has handed over and is a former member. It keeps its state for its image, as a replica without a
    * primary (I35).
@@ -121,7 +128,7 @@ export class GroupRoles {
   }
 
   private countMemory(): MemorySums {
-    let heldBytes = this.parity?.overheadBytes ?? 0;
+    let heldBytes = (this.parity?.overheadBytes ?? 0) + this.retained.overheadBytes;
     let promisedBytes = 0;
     for (const holding of this.holdings) {
       if (holding === undefined) continue;
@@ -148,6 +155,14 @@ export class GroupRoles {
   /** The memory retained for the current or next resync attempt, excluding parity shards. */
   get candidateBytes(): number {
     return this.candidates.heldBytes;
+  }
+
+  get retainedReport(): readonly RetainedReport[] {
+    const { retained, orphans } = this;
+    if (!retained.hasShards) return [];
+    const isReconciled = orphans.length > 0 && orphans.every((position) => retained.isReconciled(position));
+    const readyJoinIndex = isReconciled && this.deps.journal?.mayComplete !== false ? this.attempt : 0;
+    return [{ group: this.group.id, partitions: retained.report, readyJoinIndex }];
   }
 
   /** Returns a segment from before this node left the group, if it still has the raw bytes. They are borrowed. */
@@ -185,27 +200,59 @@ export class GroupRoles {
       place < 0 || place === this.place,
       'a replica has one place in its group: whoever gets another one begins with another replica',
     );
+    this.keepReleased(group);
     this.hasDeparted = isFormer(group, self) && !hasLost && (this.hasDeparted || this.isInSync);
     this.group = group;
-    const joinIndex = group.joining.find((member) => sameMember(member, self))?.joinIndex ?? 0;
+    const { joinIndex = 0, orphans = [] } = group.joining.find((member) => sameMember(member, self)) ?? {};
     const isOutOrAnew =
       !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
     if (hasRestartedEmpty || isOutOrAnew) this.layDown();
     // It belongs to what was lost, in whatever role, or will never be of use again.
-    const isKeptOver = hasRestartedEmpty || (hasLost && !this.isInSync) || place < 0;
+    const isKeptOver = hasRestartedEmpty || place < 0;
     if (isKeptOver) this.giveUpKept();
+    // The group continues without these states. Checksums still tell which shards are of use (I61 c).
+    if (hasLost) this.retained.dropStates();
     if (joinIndex > 0 && joinIndex !== this.attempt) this.reusableShards?.begin();
     this.attempt = joinIndex;
+    this.orphans = orphans;
     for (let position = 0; position < k; position++) this.takeRole(position);
     this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
     // What was listed has been taken in; the rest is of no use.
-    if (this.isInSync) this.candidates.clear();
+    if (this.isInSync) {
+      this.candidates.clear();
+      this.retained.clear();
+    }
     this.deps.port.onRolesChanged();
+  }
+
+  private keepReleased(next: Group): void {
+    const { place, group } = this;
+    const { k, m, self } = this.deps;
+    if (place >= k) return;
+    const store = this.state(place)?.store;
+    const { length } = membersOf(next, k, place);
+    if (length > m || roleIn(next, k, place, self) !== 'primary') this.released.clear();
+    else if (store !== undefined && length < membersOf(group, k, place).length) this.released.keep(store, 'releasing');
   }
 
   /** Frees the memory that this node, while out of the group, retains only to avoid a transfer. */
   giveBackKept(): void {
-    if (!this.isInSync && !this.hasDeparted && this.attempt === 0) this.giveUpKept();
+    this.released.clear();
+    this.retained.dropReplaced();
+    if (!this.isInSync && !this.hasDeparted && this.attempt === 0 && !this.isKeptNeeded) this.giveUpKept();
+  }
+
+  /** Whether the group depends on what this node has retained, or would after one more failure (I60). */
+  private get isKeptNeeded(): boolean {
+    const spare = this.group.inSync.length - this.deps.k;
+    return spare < 0 ? this.retained.hasShards : spare === 0 && this.retained.hasStates;
+  }
+
+  private tryGiveUpKept(position: number): boolean {
+    this.retained.dropReplaced();
+    if (this.isKeptNeeded) return false;
+    this.keptAt(position).giveUp();
+    return true;
   }
 
   /** Relinquishes all roles and hands over their state. Called when the process exits and acknowledges nothing more. */
@@ -320,13 +367,19 @@ export class GroupRoles {
     const configuration = this.receiverConfiguration(position);
     const folds = this.folds[position];
     if (before !== undefined) this.resign(position, before);
-    const state = configuration.joinIndex > 0 ? undefined : (before?.state ?? this.firstState(position));
+    const state =
+      configuration.joinIndex > 0 ? this.orphanState(position) : (before?.state ?? this.firstState(position));
     const receiver = new Receiver(
       {
         name: { group: this.group.id, position },
         folds,
         kept: this.keptAt(position),
-        newStore: () => this.newStore(),
+        tryGiveUpKept: () => this.tryGiveUpKept(position),
+        newStore: () => {
+          this.retained.onReplacing(position);
+          if (!this.deps.memory.hasSpareMemory(this.retained.overheadBytes)) this.retained.dropReplaced();
+          return this.newStore();
+        },
         newLog: (index, epoch) => this.newLog(index, epoch),
         memory: this.deps.memory,
         journal: this.deps.journal,
@@ -336,6 +389,20 @@ export class GroupRoles {
       state,
     );
     this.holdings[position] = { role: 'receiver', receiver };
+  }
+
+  /** Returns the retained state if the partition is orphaned. Its segment list stands in for that of a primary (I12). */
+  private orphanState(position: number): PartitionState | undefined {
+    const { retained, candidates } = this;
+    const state = this.orphans.includes(position) ? retained.lend(position) : undefined;
+    if (state === undefined) return undefined;
+    const folds = this.folds[position];
+    if (folds === undefined) retained.reconcile(position, (segment) => candidates.tryRefill(state.store, segment));
+    else
+      this.keptAt(position).onList(state.store.sealedListings(), () =>
+        retained.reconcile(position, ({ number, checksum }) => folds.has(number, checksum)),
+      );
+    return state;
   }
 
   private partitionConfiguration(position: number): PartitionConfiguration {
@@ -353,14 +420,17 @@ export class GroupRoles {
   }
 
   private receiverConfiguration(position: number): ReceiverConfiguration {
-    const primary = this.hasDeparted ? undefined : primaryOf(this.group, position);
+    const primary = this.hasDeparted || this.orphans.includes(position) ? undefined : primaryOf(this.group, position);
     return { epoch: this.group.epoch, primary, joinIndex: this.attempt };
   }
 
   private inherit({ partitions, parity }: GroupHoldings): void {
     this.parity?.putIn(parity);
     if (this.isInSync) this.inherited = partitions;
-    else for (const { store } of partitions) this.keepBytesOf(store);
+    else for (const image of partitions) this.retain(image.position, this.stateOf(image));
+    this.retained.hasShards = !this.isInSync;
+    // An image does not record whether it predates a rollback, so it may belong to an abandoned history.
+    if (this.group.undone !== undefined) this.retained.dropStates();
   }
 
   /** Returns the initial state for an incarnation that is in sync without having been a learner. */
@@ -406,7 +476,7 @@ export class GroupRoles {
     return this.reusableShards?.at(position) ?? this.candidates;
   }
 
-  /** Releases every role and all state, but keeps the bytes. */
+  /** Releases every role, but keeps the bytes and the complete states. */
   private layDown(): void {
     this.attempt = 0;
     for (let position = 0; position < this.deps.k; position++) this.drop(position);
@@ -414,6 +484,7 @@ export class GroupRoles {
   }
 
   private giveUpKept(): void {
+    this.retained.clear();
     this.candidates.clear();
     this.parity?.clear();
   }
@@ -421,15 +492,36 @@ export class GroupRoles {
   private drop(position: number): void {
     const holding = this.holdings[position];
     if (holding === undefined) return;
-    if (holding.role === 'primary') holding.primary.abandon();
+    if (holding.role === 'primary') this.resign(position, holding);
     this.deps.journal?.onLaidDown();
-    const store = this.state(position)?.store;
-    if (store !== undefined) this.keepBytesOf(store);
+    const state = this.state(position);
     this.holdings[position] = undefined;
+    if (state === undefined) return;
+    if (this.retained.tryTakeBack(position)) this.keepBytesOf(state.store);
+    else if (holding.role === 'primary' || holding.receiver.isSettled) this.retain(position, state);
+    else {
+      this.keepBytesOf(state.store);
+      state.store.clear();
+    }
+  }
+
+  /** Applies the rest of the log, which may have been acknowledged, and keeps the segments from before and after that. */
+  private retain(position: number, before: PartitionState): void {
+    const {
+      store,
+      header,
+      log: { lastIndex, lastEpoch },
+    } = before;
+    const state = { ...before };
+    this.keepBytesOf(store);
+    applyThrough(state, lastIndex, applierTo(store, this.folds[position], new Set()));
+    this.keepBytesOf(store);
+    const log = this.newLog(lastIndex, lastEpoch);
+    log.durableIndex = lastIndex;
+    this.retained.keep(position, { ...state, log }, Math.max(0, header.timeMs - header.clockOffsetMs));
   }
 
   private keepBytesOf(store: PartitionStore): void {
     if (this.parity === undefined) this.candidates.keep(store);
-    store.clear();
   }
 }

@@ -47,6 +47,7 @@ const KINDS = {
   'transfer-segment': 3,
   'transfer-taken': 4,
   'transfer-verify': 5,
+  'transfer-released': 40,
   'shard-request': 6,
   'shard-reply': 7,
   'shard-suspect': 25,
@@ -75,6 +76,8 @@ export function dataMessageBytes(message: DataMessage): number {
       return FIXED_BYTES + beginBytes(message);
     case 'transfer-segment':
       return FIXED_BYTES + segmentBytes(message);
+    case 'transfer-released':
+      return FIXED_BYTES + BLOCK_BYTES + message.bytes.length;
     case 'transfer-facts':
       return FIXED_BYTES + factsBytes(message);
     case 'transfer-kept':
@@ -110,6 +113,9 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
       return writeBegin(writer, message);
     case 'transfer-segment':
       return writeSegment(writer, message);
+    case 'transfer-released':
+      writePartition(writer, message).varint(message.number).float64(message.checksum);
+      return writeBlock(writer, message.bytes);
     case 'transfer-kept':
       return writeKept(writer, message);
     case 'transfer-facts':
@@ -153,6 +159,14 @@ export function readDataMessage(reader: ByteReader): DataMessage {
       return readBegin(reader);
     case 'transfer-segment':
       return readSegment(reader);
+    case 'transfer-released':
+      return {
+        type,
+        ...readPartition(reader),
+        number: reader.varint(),
+        checksum: readChecksum(reader),
+        bytes: readBlock(reader),
+      };
     case 'transfer-kept':
       return readKept(reader);
     case 'transfer-facts':

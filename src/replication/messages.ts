@@ -158,6 +158,15 @@ export interface TransferVerify extends PartitionName {
   readonly index: number;
 }
 
+/**
+ * A segment whose release was in flight when a parity holder was removed. It precedes the TransferBegin, from cluster
+ * version 10 on, so that the learner can unfold it and keep the rest of its shard (I64 d).
+ */
+export interface TransferReleased extends PartitionName, SegmentListing {
+  readonly type: 'transfer-released';
+  readonly bytes: Uint8Array;
+}
+
 /** Asks a holder for all its shards of one stripe, for a degraded read. */
 export interface ShardRequest {
   readonly type: 'shard-request';
@@ -223,6 +232,7 @@ export type DataMessage =
   | TransferFacts
   | TransferTaken
   | TransferVerify
+  | TransferReleased
   | ShardRequest
   | ShardReply
   | ShardSuspect;
@@ -243,6 +253,7 @@ export function isKept(message: DataMessage): boolean {
     case 'transfer-segment':
     case 'transfer-taken':
     case 'transfer-verify':
+    case 'transfer-released':
     case 'shard-request':
     case 'shard-reply':
     case 'shard-suspect':

@@ -16,7 +16,13 @@
 import { assert } from '../base/assert.js';
 import type { NodeId } from '../base/ids.js';
 import { LIMITS } from '../base/limits.js';
-import { type GroupMember, type JoiningMember, type PartitionName, sameMember } from '../cluster/map/cluster-map.js';
+import {
+  type GroupMember,
+  type JoiningMember,
+  type PartitionName,
+  sameMember,
+  UNDONE_VERSIONS,
+} from '../cluster/map/cluster-map.js';
 import type { Declaration } from '../cluster/map/map-commands.js';
 import type { SegmentStore } from '../store/segments/segment-store.js';
 import { decodeHeader, encodeHeader, type EntryHeader } from './entry-codec.js';
@@ -43,11 +49,6 @@ import type { LearnerProgress } from './transfer-stream.js';
 
 /** An entry larger than this accepts no further changes. */
 const FULL_ENTRY_BYTES = 64 * 1024;
-/**
- * The amount by which versions are raised each time that entries are undone. At most half as many entries can be
- * undone, so no version is assigned twice (I32).
- */
-const UNDONE_VERSIONS = 2 ** 24;
 /** The retry delay for a peer whose map is behind. */
 const NOT_YET_PAUSE_MS = 10;
 
@@ -61,7 +62,7 @@ export interface PartitionConfiguration {
   readonly holder: NodeId;
   /** The bound above which no index is assigned. */
   readonly versionFloor: number;
-  /** The number of times that the group has been rolled back to its disks. Defaults to 0. */
+  /** See `Group.undone`. Defaults to 0. */
   readonly undone?: number | undefined;
   /** Whether the map lists former members of the group, in which case nothing new may be committed (I35). */
   readonly hasFormerMembers?: boolean;
@@ -353,12 +354,6 @@ export class Primary {
     this.newest = undefined;
     // What is still being released is committed, and so released for a backup.
     for (const number of store.releasingNumbers()) store.finishRelease(number);
-  }
-
-  /** Gives up the primary role without a rollback, because the partition's state is being discarded. */
-  abandon(): void {
-    this.newest = undefined;
-    this.learners.close();
   }
 
   // ------------------------------------------------------------------ messages

@@ -43,6 +43,8 @@ export interface ReceiverDeps {
   readonly folds: ParityFolds | undefined;
   /** The segments that a learner has retained from before. */
   readonly kept: ReusableSegments;
+  /** Gives up `kept`, unless the group may depend on it (I60). Returns whether it has. */
+  readonly tryGiveUpKept: () => boolean;
   /** Creates an empty store for a new stream. */
   readonly newStore: () => PartitionStore;
   readonly newLog: (index: number, epoch: number) => PartitionLog;
@@ -95,10 +97,10 @@ export class Receiver {
   /** The reply that would make this learner complete, withheld until its data is on disk. */
   private withheld: { readonly to: NodeId; readonly answer: TransferTaken } | undefined;
 
-  /** @param state The state of a replica. A learner starts without one. */
+  /** @param state The state of a replica. A learner starts without one, unless the partition is orphaned (I62). */
   constructor(deps: ReceiverDeps, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
     assert(
-      (state === undefined) === configuration.joinIndex > 0,
+      (state === undefined) === configuration.joinIndex > 0 || configuration.primary === undefined,
       'a learner begins with nothing, a backup with its state',
     );
     this.deps = deps;
@@ -286,9 +288,9 @@ export class Receiver {
     if (this.phase === 'undecided' || !isInOrder(current, index) || !this.awaited.has(number)) return this.breakOff();
     // The cut is committed: it would not have been sent otherwise.
     this.applyThrough(current, index);
-    const { memory, kept } = this.deps;
+    const { memory } = this.deps;
     // What is only kept for later gives way.
-    if (!memory.hasSpace(bytes)) kept.giveUp();
+    if (!memory.hasSpace(bytes)) this.deps.tryGiveUpKept();
     memory.maybeStretch(bytes);
     if (!memory.hasSpace(bytes)) return this.breakOff('short');
     if (!this.awaited.delete(number) || !restore(current.store)) return this.breakOff();
@@ -298,7 +300,7 @@ export class Receiver {
   /** Bounds the growth of the log while applying is suspended. */
   private hold({ log }: PartitionState, commitIndex: number): void {
     this.reportedCommit = Math.max(this.reportedCommit, commitIndex);
-    if (log.bytes > LIMITS.maxUndecidedLogBytes) this.deps.kept.giveUp();
+    if (log.bytes > LIMITS.maxUndecidedLogBytes && !this.deps.tryGiveUpKept()) this.breakOff();
   }
 
   private onDecided(primary: GroupMember, numbers: readonly number[]): void {

@@ -11,7 +11,7 @@ import { hashBytes } from '../store/segments/byte-hash.js';
 import { PAGE_BYTES } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import type { SlabPool } from '../store/segments/slab-pool.js';
-import type { SegmentListing, TransferFacts } from './messages.js';
+import type { SegmentListing, TransferFacts, TransferReleased } from './messages.js';
 import type { ParityShards } from './parity-shards.js';
 
 export interface ReusableSegments {
@@ -73,6 +73,13 @@ export class ReusableShards {
       giveUp: () => this.giveUp(),
       restore: (store, message) => this.restore(position, store, message),
     };
+  }
+
+  /** Unfolds a segment that would otherwise cost its shard. It does nothing once the position's list has arrived. */
+  onReleased({ position, number, checksum, bytes }: TransferReleased): void {
+    if (!this.undecided || this.heard.has(position) || !this.shards.has(position, number, checksum)) return;
+    if (bytes.length % 4 === 0 && hashBytes(bytes, bytes.length, 0) === checksum)
+      this.shards.unfold(position, number, bytes, checksum);
   }
 
   private onList(
@@ -142,11 +149,11 @@ export class SegmentCandidates implements ReusableSegments {
     return this.bytesTotal;
   }
 
-  /** Retains the sealed raw segments of a store that is about to be discarded. */
-  keep(store: PartitionStore): void {
+  /** Retains the sealed raw segments of a store that is about to be discarded, or only those in one state. */
+  keep(store: PartitionStore, only?: 'releasing'): void {
     for (const segment of store.table.all()) {
       const { number, state, isRaw, serial, checksum, length, heldBytes } = segment;
-      if (state === 'open' || !isRaw || length === 0 || this.refused.has(number)) continue;
+      if (state === 'open' || state !== (only ?? state) || !isRaw || length === 0 || this.refused.has(number)) continue;
       this.drop(number);
       const bytes = segment.bytes.subarray(0, length);
       this.candidates.set(number, { number, serial, checksum, bytes, heldBytes, unpin: segment.pin() });
@@ -210,6 +217,17 @@ export class SegmentCandidates implements ReusableSegments {
     if (!isRight) this.refused.add(number);
     this.drop(number);
     return isRight;
+  }
+
+  /** Gives a segment of a retained store its bytes back, if it lacks them. Returns whether it has them now. */
+  tryRefill(store: PartitionStore, { number, checksum }: SegmentListing): boolean {
+    const { isRaw, length } = store.table.get(number);
+    if (isRaw) return true;
+    const bytes = this.candidates.get(number)?.bytes;
+    if (bytes?.length !== length || hashBytes(bytes, length, 0) !== checksum) return false;
+    store.restoreBytes(number, bytes);
+    this.drop(number);
+    return true;
   }
 
   private drop(number: number): void {

@@ -1,7 +1,7 @@
 /** The administrative queries and changes that any node of a cluster offers. node/cluster-admin.ts implements them. */
 import type { CaptureReply, CaptureRequest } from '../actors/data/capture.js';
 import type { ScrubRun } from '../actors/data/data-plane.js';
-import type { GroupEpoch } from '../cluster/leases/heartbeat.js';
+import type { AcceptedLoss } from '../cluster/map/observations.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
 import type { RegistryChange } from '../cluster/membership/registry.js';
@@ -45,7 +45,7 @@ export interface ClusterAdmin {
   /** Returns what declaring the loss of each lost group would do. The list is empty if no group is lost. */
   previewLosses(): Promise<readonly GroupLossReport[]>;
   /** Declares the losses of these groups, as previewed. */
-  acceptLosses(losses: readonly GroupEpoch[]): Promise<void>;
+  acceptLosses(losses: readonly AcceptedLoss[]): Promise<void>;
   acknowledgeLosses(): Promise<void>;
   /** Changes a user, or adds one. */
   setUser(setting: UserSetting): Promise<void>;

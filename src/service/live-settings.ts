@@ -6,6 +6,7 @@ export const LIVE_SETTINGS = [
   'maxmemory-policy',
   'slowlog-log-slower-than',
   'timeout',
+  'min-replicas-to-write',
   'compression',
 ] as const;
 export type LiveSetting = (typeof LIVE_SETTINGS)[number];

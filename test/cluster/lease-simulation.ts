@@ -351,6 +351,7 @@ export class LeaseSimulation {
       keepsCopy: false,
       commitsWaiting: [],
       adopting: [],
+      retained: [],
       halting: false,
       resumes: [],
       damaged: [],

@@ -96,13 +96,17 @@ export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
     { requiredKeys: ['type', 'group', 'epoch', 'successions'] },
   ),
   fc.record({ type: fc.constant('renew' as const), group: someNumber, epoch: someNumber }),
-  fc.record({
-    type: fc.constant('join' as const),
-    group: someNumber,
-    epoch: someNumber,
-    member: someGroupMember,
-    replaces: someNumber,
-  }),
+  fc.record(
+    {
+      type: fc.constant('join' as const),
+      group: someNumber,
+      epoch: someNumber,
+      member: someGroupMember,
+      replaces: someNumber,
+      orphans: some(someNumber),
+    },
+    { requiredKeys: ['type', 'group', 'epoch', 'member', 'replaces'] },
+  ),
   fc.record({
     type: fc.constant('begin-move' as const),
     group: someNumber,
@@ -126,12 +130,25 @@ export const someMapCommand: fc.Arbitrary<MapCommand> = fc.oneof(
   }),
   fc.record({ type: fc.constant('raise-floor' as const), group: someNumber, versionFloor: someNumber }),
   fc.record({ type: fc.constant('cold-start' as const), epochs: some(someNumber), members: some(someGroupMember) }),
+  fc.record(
+    {
+      type: fc.constant('accept-loss' as const),
+      group: someNumber,
+      epoch: someNumber,
+      survivors: some(someGroupMember),
+      beginners: some(someGroupMember),
+      rollBack: fc.record({
+        joinIndexes: some(someNumber),
+        declarations: some(fc.record({ ...declarationFields, by: someGroupMember })),
+      }),
+    },
+    { requiredKeys: ['type', 'group', 'epoch', 'survivors', 'beginners'] },
+  ),
   fc.record({
-    type: fc.constant('accept-loss' as const),
+    type: fc.constant('salvage' as const),
     group: someNumber,
     epoch: someNumber,
     survivors: some(someGroupMember),
-    beginners: some(someGroupMember),
   }),
   fc.record({
     type: fc.constant('replace-holder' as const),
@@ -195,6 +212,7 @@ export const someHeartbeat = fc.record({
   keepsCopy: fc.constant(false),
   commitsWaiting: fc.constant([]),
   adopting: fc.constant([]),
+  retained: fc.constant([]),
   halting: fc.constant(false),
   resumes: fc.constant([]),
   leaving: fc.boolean(),

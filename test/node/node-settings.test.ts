@@ -19,6 +19,7 @@ test.each([
   ['maxmemory', '17gb', 'from 1mb to 16gb'],
   ['maxmemory-policy', 'volatile-lfu', 'the nearest to volatile-lfu is volatile-lru'],
   ['timeout', '-1', 'at least 0'],
+  ['min-replicas-to-write', '1', 'must be 0 in raft mode'],
   ['port', '1', 'not one of the settings'],
 ])('%s %s is refused, and nothing changes', async (name, value, why) => {
   const settings = fakeSettings();

@@ -139,6 +139,7 @@ export class Life implements PeerListener {
       thread: this.dataThread,
       prng,
       memoryRules: this.settings.memoryRules,
+      minReplicas: () => this.settings.minReplicas,
       watch: this.watch,
       clusterId: () => this.view?.clusterId ?? '',
       submit: (requests, onTaken) => this.submit(requests, onTaken),

@@ -34,6 +34,7 @@ export interface PlaneDeps {
   readonly thread: SimThread;
   readonly prng: Prng;
   readonly memoryRules: MemoryRules;
+  readonly minReplicas: () => number;
   readonly watch: KeyWatch;
   /** Whose the node is, as its main thread knows it; empty until then. */
   readonly clusterId: () => string;

@@ -141,6 +141,13 @@ export const DATA_MESSAGES: {
     index: number,
     digest: checksum,
   }),
+  'transfer-released': fc.record({
+    type: type('transfer-released'),
+    ...partition,
+    number: segmentNumber,
+    checksum,
+    bytes: block,
+  }),
   'transfer-verify': fc.record({
     type: type('transfer-verify'),
     ...partition,

@@ -9,7 +9,8 @@
 import { LIMITS } from '../../base/limits.js';
 import { Prng } from '../../base/prng.js';
 import type { FailoverRequest, NodeReport } from '../../cluster/discovery/directory.js';
-import type { DataReport, GroupEpoch } from '../../cluster/leases/heartbeat.js';
+import type { DataReport } from '../../cluster/leases/heartbeat.js';
+import type { AcceptedLoss } from '../../cluster/map/observations.js';
 import { overdueFlushMs } from '../../cluster/leases/ecc-timings.js';
 import type { Persist } from '../../cluster/membership/members.js';
 import type { LossPreview } from '../../cluster/loss/loss-plan.js';
@@ -270,7 +271,7 @@ export class ControlActor implements PeerHandler {
   }
 
   /** Declares losses as previewed. Resolves when the declaration has been applied; rejects like DataLosses.accept. */
-  async acceptLosses(losses: readonly GroupEpoch[]): Promise<void> {
+  async acceptLosses(losses: readonly AcceptedLoss[]): Promise<void> {
     await this.placed().leadingLosses().accept(losses);
   }
 

@@ -27,6 +27,7 @@ export function reportOf(
   return {
     ...node,
     commitsWaiting: parts.flatMap(({ commitsWaiting }) => commitsWaiting),
+    retained: parts.flatMap(({ retained }) => retained),
     letGo: parts.flatMap(({ letGo }) => letGo),
     declarations: parts.flatMap(({ declarations }) => declarations),
     brokenJoins: parts.flatMap(({ brokenJoins }) => brokenJoins),

@@ -42,6 +42,8 @@ export interface NodeDeps {
   readonly watch?: KeyWatch | undefined;
   /** Returns the current cluster version (cluster/cluster-version.ts). */
   clusterVersion(): number;
+  /** Returns the setting `min-replicas-to-write`. */
+  minReplicas(): number;
   readonly scheduler: Scheduler;
   readonly wallMs: () => number;
   /** How large values are split. Defaults to the values in LIMITS. */

@@ -18,6 +18,7 @@ import { HandOver } from './hand-over.js';
 import type { MeteredPosition } from './load-meter.js';
 import { PartitionService } from './partition/partition-service.js';
 import { ReadConfirmation } from './read-confirmation.js';
+import { lacksReplicas, replicaRefusal } from './write-redundancy.js';
 import { tracksReads } from '../../store/reclaim/eviction-policy.js';
 
 /** Long enough for an orchestrator to stop the remaining nodes after the first one has handed over. */
@@ -36,6 +37,7 @@ export class LocalGroup implements GroupPort {
   private restingReport: ReturnType<Replica['report']> | undefined;
   private readonly confirmation: ReadConfirmation | undefined;
   private readonly deps: GroupDeps;
+  private group: Group;
   /** The near-cache holds of every partition for which this node has ever been primary, by position. */
   private readonly holds = new Map<number, NearHolds>();
   /** Set while the core is sending. Events that it emits meanwhile are handled in the same step. */
@@ -52,6 +54,7 @@ export class LocalGroup implements GroupPort {
   constructor(group: Group, newReplica: (port: GroupPort) => Replica, deps: GroupDeps) {
     const { spec, scheduler, links, logger } = deps;
     this.id = group.id;
+    this.group = group;
     this.deps = deps;
     const replica = (this.replica = newReplica(this));
     this.recovery = new Recovery(group, replica, { primary: (position) => this.services[position]?.primary }, deps);
@@ -102,6 +105,8 @@ export class LocalGroup implements GroupPort {
       metrics.counter('transferBytes', { as: 'bytes' }).add(message.image.bytes.length);
     } else if (message.type === 'transfer-facts') {
       metrics.counter('transferBytes', { as: 'kept' }).add(message.length);
+    } else if (message.type === 'transfer-begin' && featuresOf(this.deps.clusterVersion()).retainedCopies) {
+      for (const released of this.replica.releasedSegments(message.position)) links.send(to, released);
     }
     links.send(to, message);
   }
@@ -157,14 +162,27 @@ export class LocalGroup implements GroupPort {
   }
 
   onMap(group: Group): void {
+    this.group = group;
     this.recovery.onMap(group);
     this.replica.onMap(group);
     this.confirmation?.onMap(group);
     this.noteDeparted(group);
   }
 
-  /** Whether expiry and cleaning wait, because their entries would invalidate the image of a node that has just handed over (I35 b). */
+  /** Whether the group refuses writes (I61 b, I64). */
+  get lacksReplicas(): boolean {
+    return lacksReplicas(this.group, this.deps.spec.k, this.deps.minReplicas());
+  }
+
+  /** Whether even a memory shortage must not outdate retained copies (I64 c). A resync or a staged batch may need memory. */
+  get defersReclaim(): boolean {
+    if (!this.lacksReplicas || this.replica.transfers().length > 0) return false;
+    return [...this.led()].every(({ primary }) => primary.notes.batchBytes === 0);
+  }
+
+  /** Whether expiry and cleaning wait, because their entries would outdate the copy of a node that has left (I35 b, I64 c). */
   get defersUpkeep(): boolean {
+    if (this.lacksReplicas) return true;
     if (this.departedSinceMs === undefined) return false;
     const { scheduler, spec } = this.deps;
     return !spec.memory.isShort && scheduler.nowMs() - this.departedSinceMs < DEFERRED_UPKEEP_MS;
@@ -281,7 +299,9 @@ export class LocalGroup implements GroupPort {
         metrics.counter('evictions', {}).add(evictions);
       },
       onRefused: () => metrics.counter('refusedWrites', {}).add(),
-      isHindered: this.deps.isHindered,
+      isHindered: () => this.deps.isHindered() || this.lacksReplicas,
+      replicaRefusal: () =>
+        this.lacksReplicas ? replicaRefusal(this.group, spec.k, this.deps.minReplicas()) : undefined,
       shortage: () => this.deps.shortage() ?? this.deps.troubles.withoutMember({ group: this.id, position }),
       diskTrouble: () => this.deps.diskTrouble(),
       isDiskStuck: () => this.deps.isDiskStuck(),

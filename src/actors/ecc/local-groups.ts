@@ -75,7 +75,7 @@ export class LocalGroups {
     this.policy = memory.rules.policy;
     this.reclaim = new MemoryReclaim(
       memory,
-      () => this.services,
+      () => this.reclaimable,
       () => deps.scheduler.nowMs(),
     );
     this.slices = new Slices(scheduler);
@@ -110,6 +110,11 @@ export class LocalGroups {
   /** Whether any request is waiting for something other than its commit. */
   get isWaiting(): boolean {
     return this.services.some(({ isWaiting }) => isWaiting);
+  }
+
+  private get reclaimable(): readonly PartitionService[] {
+    if (this.deps.minReplicas() === 0) return this.services;
+    return [...this.groups.values()].flatMap((group) => (group.defersReclaim ? [] : [...group.led()]));
   }
 
   private get owedSegments(): number {
@@ -160,7 +165,8 @@ export class LocalGroups {
 
   /** Frees retained memory when memory is short. */
   giveBackKept(): void {
-    for (const replica of this.replicas()) replica.giveBackKept();
+    for (const { replica, lacksReplicas } of this.groups.values())
+      if (!lacksReplicas || !replica.isInSync) replica.giveBackKept();
   }
 
   onMap(map: ClusterMap, mapIndex: number): void {

@@ -135,6 +135,8 @@ export interface ShardStoreDeps extends ShardStoreEvents {
   readonly recoveryRate: number;
   /** This node's memory rules, which cover everything that the data side holds. */
   readonly memoryRules: MemoryRules;
+  /** Returns the setting `min-replicas-to-write`, which defaults to 0. */
+  readonly minReplicas?: () => number;
   /**
    * Called when the node's existing share of the cluster does not fit. Returns whether `memoryRules.maxBytes` has been
    * raised.

@@ -81,7 +81,9 @@ export class UnavailableGroups {
 function errorOf({ group, over, silent, isLost }: UnavailableGroup): DcacheError {
   if (isLost) {
     const gone = `${listed(over)} cannot recover the data that ${over.length === 1 ? 'it' : 'they'} held`;
-    const wayOut = '`dcache cluster recover --accept-data-loss` shows what can be kept, and continues without the rest';
+    const wayOut =
+      '`dcache cluster recover --accept-data-loss` shows what can be kept, and continues without the rest, ' +
+      'and --roll-back uses older copies if there are any';
     const first = silent.length === 0 ? '' : `start ${listed(silent)} first if you can; `;
     const what = `group ${group} has lost more shards than its parity tolerates: ${gone}`;
     return new DcacheError('DATA_LOSS', `${what}; ${first}${wayOut}`);

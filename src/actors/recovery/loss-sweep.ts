@@ -15,7 +15,8 @@
  * shard does not record it. A suspect is probed like a degraded read. It is discarded only if the replies of all
  * members show it to be undecodable in several rounds of one epoch. The rounds are further apart than a member takes to
  * apply committed entries, and probes follow appends on the same links, so no member is merely lagging. Within m
- * failures nothing is ever suspect: in a group without a loss, only doubtful segments are examined.
+ * failures nothing is ever suspect: in a group without a loss, only doubtful segments are examined. The same holds
+ * during a salvage, which no earlier declaration covers (I61 c).
  *
  * Interruptions are harmless. A new epoch restarts the rounds, and a new primary starts with none. An uncommitted entry
  * is rolled back, and its segments become suspects again.
@@ -141,7 +142,7 @@ export class LossSweep {
 
   private suspects(group: Group, position: number): Suspect[] {
     const table = this.deps.replica.state(position)?.store.table;
-    const hasLost = group.lossGeneration > 0 && !this.isHeld(group, position);
+    const hasLost = group.lossGeneration > 0 && group.isSalvaging !== true && !this.isHeld(group, position);
     const suspects: Suspect[] = hasLost
       ? this.lacking(group, position).map((segment) => ({ segment, isDeclared: true }))
       : [];

@@ -3,7 +3,8 @@
  * There is one instance per group. The caller supplies the view to which the replies are added.
  *
  * Learners are asked last. The durability guarantee never relies on them, but one that returned with its memory intact
- * may be the only node with the data to repair a damaged segment. Their data may be stale, which the checksums reveal.
+ * may be the only node with the data to repair a damaged segment, or to salvage the group (I61).
+ * Their data may be stale, which the checksums reveal.
  */
 import type { NodeId } from '../../base/ids.js';
 import { sameMember, type GroupMember } from '../../cluster/map/cluster-map.js';

@@ -1,12 +1,14 @@
 /**
- * Implements `cluster recover --accept-data-loss`: describes what will be lost, asks for confirmation and declares the
- * loss.
+ * Implements `cluster recover --accept-data-loss` and `--roll-back`: describes what will be lost, asks for confirmation
+ * and declares the loss.
  */
 import { createInterface } from 'node:readline/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { acceptLosses, fetchLosses } from '../../grpc/cluster-client.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import type { GroupLossReport } from '../../cluster/loss/loss-report.js';
 import type { MapReport } from '../../cluster/map/map-report.js';
+import type { AcceptedLoss } from '../../cluster/map/observations.js';
 import { recoveryState } from '../../recovery/recovery-state.js';
 import type { ClusterReport } from '../../reports/cluster-report.js';
 import { explain, toBeginEmpty } from '../../reports/status/explanation.js';
@@ -16,10 +18,17 @@ import type { Connection } from '../base-command.js';
 import { fetchReport } from '../report-source.js';
 import { startCommand } from '../hints/start-command.js';
 import { plainTable } from '../tables/tables.js';
+import { describeCopies, preparingNodes, rolledBack } from './older-copies.js';
 
 /** The request timeout, which is longer than a node waits for the declaration to take effect. */
 const DECLARE_MS = 15_000;
 const MAX_TRIES = 3;
+const POLL_MS = 250;
+
+const WITH_COPIES =
+  'Older copies exist of partitions that would restart empty, and are discarded. To keep them: ' +
+  '`dcache cluster recover --roll-back`.';
+const WITHOUT_COPIES = 'To continue without the data: `dcache cluster recover --accept-data-loss`.';
 
 export interface AcceptLossDeps {
   readonly flags: Connection;
@@ -28,6 +37,8 @@ export interface AcceptLossDeps {
   readonly confirm: ((question: string) => Promise<boolean>) | undefined;
   /** Whether --yes has already confirmed the loss. */
   readonly isConfirmed: boolean;
+  /** Set for a rollback, with how long to wait for nodes that are still preparing their copies. */
+  readonly rollBack?: { readonly waitMs: number } | undefined;
 }
 
 export interface AcceptedLosses {
@@ -40,25 +51,56 @@ export interface AcceptedLosses {
  * confirmation cannot be requested.
  */
 export async function acceptDataLoss(deps: AcceptLossDeps): Promise<AcceptedLosses> {
-  const { flags, say } = deps;
-  const losses = await askCluster(flags, fetchLosses);
+  const { flags, say, rollBack } = deps;
+  const found = await preparedLosses(deps);
   const report = await fetchReport(flags);
-  if (losses.length === 0 || report.map === undefined) {
+  const { map } = report;
+  if (found.length === 0 || map === undefined) {
     say([`No group is lost: there is no data loss to accept.\n${summary(report)}`, ...whatElse(report)].join('\n'));
-    return { losses, accepted: false };
+    return { losses: found, accepted: false };
   }
-  say(describeLoss(losses, report.map));
+  const restorable = found.filter(({ copies }) => copies.length > 0);
+  if (rollBack !== undefined && restorable.length === 0) {
+    say(`No running node has an older copy of a lost partition. ${WITHOUT_COPIES}`);
+    return { losses: found, accepted: false };
+  }
+  const losses = rollBack === undefined ? found : restorable.map((loss) => rolledBack(loss, map));
+  say(describeLoss(losses, map));
+  if (rollBack !== undefined) say(`\n${describeCopies(losses, Date.now())}`);
+  else if (restorable.length > 0) say(WITH_COPIES);
   const missing = [...new Set(losses.flatMap((loss) => loss.missing))].sort();
   if (missing.length > 0) {
     throw new DcacheError('NOT_ENOUGH_NODES', whoIsNeeded(missing, report));
   }
   if (!(await isAgreed(deps))) return { losses, accepted: false };
-  await declare(flags, losses);
-  say(
-    'The data loss is declared, and the cluster continues with the remaining data. Status shows the loss ' +
-      'until `dcache cluster recover --acknowledge-loss`.',
-  );
+  const decisions = losses.map(({ group, epoch, copies }) => ({
+    group,
+    epoch,
+    rollBackTo: rollBack === undefined ? [] : copies.map(({ joinIndex }) => joinIndex),
+  }));
+  await declare(flags, decisions);
+  const done =
+    rollBack === undefined
+      ? 'The data loss is declared, and the cluster continues with the remaining data'
+      : 'The partitions are rolled back';
+  say(`${done}. Status shows the loss until \`dcache cluster recover --acknowledge-loss\`.`);
+  if (losses.length < found.length) say(`Other groups have lost data of which no copy exists. ${WITHOUT_COPIES}`);
   return { losses, accepted: true };
+}
+
+/** Fetches the losses. For a rollback, it waits until all copies can be used. */
+async function preparedLosses({ flags, say, rollBack }: AcceptLossDeps): Promise<readonly GroupLossReport[]> {
+  const startedAtMs = performance.now();
+  for (let polls = 0; ; polls++) {
+    const losses = await askCluster(flags, fetchLosses);
+    const preparing = preparingNodes(losses);
+    if (rollBack === undefined || preparing.length === 0) return losses;
+    const told = `the older copies on ${names(preparing)} are still being prepared`;
+    if (performance.now() - startedAtMs >= rollBack.waitMs)
+      throw new DcacheError('NOT_ENOUGH_NODES', `${told}: see \`dcache cluster status\`, and try again`);
+    if (polls === 0) say(`Waiting, because ${told}.`);
+    await delay(POLL_MS);
+  }
 }
 
 /**
@@ -82,7 +124,7 @@ export function whoIsNeeded(missing: readonly string[], report: ClusterReport): 
  * Declares the losses. The confirmation applies to these epochs only. Losses that a new leader has not received, or
  * only in part, are sent again.
  */
-async function declare(flags: AcceptLossDeps['flags'], losses: readonly GroupLossReport[]): Promise<void> {
+async function declare(flags: AcceptLossDeps['flags'], losses: readonly AcceptedLoss[]): Promise<void> {
   let left = losses;
   for (let tries = 1; left.length > 0; tries++) {
     try {
@@ -98,18 +140,19 @@ async function declare(flags: AcceptLossDeps['flags'], losses: readonly GroupLos
   }
 }
 
-async function isAgreed({ confirm, isConfirmed }: AcceptLossDeps): Promise<boolean> {
+async function isAgreed({ confirm, isConfirmed, rollBack }: AcceptLossDeps): Promise<boolean> {
   if (isConfirmed) return true;
   if (confirm === undefined) {
     throw new DcacheError('INVALID_ARGUMENT', 'no data was discarded: pass --yes to accept the loss');
   }
-  return confirm('Continue without the lost data?');
+  return confirm(rollBack === undefined ? 'Continue without the lost data?' : 'Roll back to these copies?');
 }
 
 const FATES: Readonly<Record<string, string>> = {
   kept: 'kept',
   decoded: 'partly',
   emptied: 'lost',
+  'rolled-back': 'rolled back',
 };
 
 /**
@@ -136,10 +179,12 @@ function sentences(losses: readonly GroupLossReport[], map: MapReport): string[]
   const silent = [...new Set(losses.flatMap((loss) => loss.silent))].sort();
   const damaged = losses.filter(({ over, silent: quiet }) => over.length + quiet.length === 0);
   return [
-    ...damaged.map(
-      ({ group }) =>
-        `In group ${group} no node is lost, but more shards are corrupt than its parity tolerates: the keys in ` +
-        'undecodable segments are lost.',
+    ...damaged.map(({ group, survivors }) =>
+      survivors.length < map.k
+        ? `In group ${group} the shards of out-of-sync nodes could not replace all that is lost: the keys in ` +
+          'undecodable segments are lost.'
+        : `In group ${group} no node is lost, but more shards are corrupt than its parity tolerates: the keys in ` +
+          'undecodable segments are lost.',
     ),
     `Of the ${total} partitions of the cluster, each with ${share(1, total)} of the slots:`,
     counted(losses, 'emptied', total, 'restart empty: none of their data survives'),
@@ -149,6 +194,7 @@ function sentences(losses: readonly GroupLossReport[], map: MapReport): string[]
       total,
       'keep their newest writes and what can still be decoded; their other keys are lost',
     ),
+    counted(losses, 'rolled-back', total, 'return to an older state'),
     counted(losses, 'kept', total, 'lose nothing'),
     silent.length === 0
       ? ''

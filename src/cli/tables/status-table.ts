@@ -18,6 +18,7 @@ import { presentResident } from '../../reports/resident.js';
 import { eccTable } from './ecc-table.js';
 import { fittingTable, type Cell } from './tables.js';
 import { settingLines } from '../../reports/status/settings.js';
+import { guaranteeLines } from '../../reports/status/write-guarantee.js';
 
 const COLUMNS = [
   'node',
@@ -42,7 +43,13 @@ export function statusTable(report: ClusterReport, room = Infinity): string {
   const { nodes, map } = report;
   const table = map === undefined ? fittingTable(COLUMNS, nodes.map(row), FIRST, room) : eccTable(nodes, map, room);
   const disks = diskProblems(report).map((lack) => `${lack}; ${MORE_DISK}`);
-  const lines = [...obstacles(report), ...recoveryLines(nodes), ...waitingPlaces(report), ...disks];
+  const lines = [
+    ...obstacles(report),
+    ...recoveryLines(nodes),
+    ...waitingPlaces(report),
+    ...disks,
+    ...guaranteeLines(report),
+  ];
   const undone = undoneSentence(report);
   if (undone !== undefined) lines.push(`${undone}; ${TAKE_NOTE}`);
   const paragraphs = [

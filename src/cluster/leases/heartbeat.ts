@@ -56,6 +56,22 @@ export interface SavedLog {
   readonly lastEpoch: number;
 }
 
+/** What a node that is out of sync has retained of a group (I60). */
+export interface RetainedReport {
+  readonly group: number;
+  /** The list is empty if only shards are left. */
+  readonly partitions: readonly RetainedPartition[];
+  /** The join attempt for whose orphans the node is ready to become primary, or 0. */
+  readonly readyJoinIndex: number;
+}
+
+export interface RetainedPartition extends Pick<SavedLog, 'position' | 'lastIndex' | 'lastEpoch'> {
+  /** The wall-clock time of the last entry that the node knew to be committed, or 0 if there was none. */
+  readonly asOfMs: number;
+  /** The records of that state which the node can no longer decode. */
+  readonly lostRecords: number;
+}
+
 /** The main thread's part of a heartbeat. It is refreshed every few milliseconds and whenever it changes. */
 export interface DataReport {
   /** The Raft index up to which the main thread has applied the map. */
@@ -93,6 +109,7 @@ export interface DataReport {
   readonly halting: boolean;
   /** The incarnations that the node could resume (resume-plan.ts). They are reported from its first heartbeat on. */
   readonly resumes: readonly SavedIncarnation[];
+  readonly retained: readonly RetainedReport[];
   /**
    * Whether the node's memory could not hold its part of a group, so that it must not be admitted as a learner for a
    * while.
@@ -121,6 +138,7 @@ export const EMPTY_REPORT: DataReport = {
   adopting: [],
   halting: false,
   resumes: [],
+  retained: [],
   refillPaused: false,
   damaged: [],
 };
@@ -185,5 +203,16 @@ export function sameRequests(a: DataReport, b: DataReport): boolean {
 function requestsOf(report: DataReport): readonly (boolean | readonly unknown[])[] {
   const { letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged } = report;
   const ofFormerMembers = [report.keepsCopy, report.commitsWaiting, report.adopting];
-  return [letGo, declarations, brokenJoins, leaving, halting, resumes, refillPaused, damaged, ...ofFormerMembers];
+  return [
+    letGo,
+    declarations,
+    brokenJoins,
+    leaving,
+    halting,
+    resumes,
+    refillPaused,
+    damaged,
+    report.retained,
+    ...ofFormerMembers,
+  ];
 }

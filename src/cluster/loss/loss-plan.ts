@@ -32,6 +32,7 @@ import { departedThatMayReturn, mayReturn } from '../map/former-members.js';
 import type { UnavailableGroup } from '../leases/heartbeat.js';
 import type { MapCommand } from '../map/map-commands.js';
 import { isAlive, isGone, leaseIsOver, lives, type Observations } from '../map/observations.js';
+import { isSalvageable, planSalvage, type RollBackSource, rollBackSources } from './retained-plan.js';
 import { successorOf, journalsToRollBackTo } from './saved-copies.js';
 
 /** What declaring a loss would do to one data position. */
@@ -41,7 +42,9 @@ export type PositionFate =
   /** A parity holder becomes primary. The newest writes and whatever the survivors can still decode are kept. */
   | 'decoded'
   /** No survivor knows anything of the partition, so it restarts empty. */
-  | 'emptied';
+  | 'emptied'
+  /** It returns to the older state of a removed node instead, at the operator's request. */
+  | 'rolled-back';
 
 /** What declaring the loss of a group would do now. */
 export interface LossPreview extends UnavailableGroup {
@@ -52,6 +55,10 @@ export interface LossPreview extends UnavailableGroup {
    * The holders that are down and whose positions would restart empty. The loss cannot be declared until they are up.
    */
   readonly missing: readonly NodeId[];
+  /** The holders of the data positions. */
+  readonly dataHolders: readonly NodeId[];
+  /** The copies to which positions can be rolled back instead of restarting empty. */
+  readonly sources: readonly RollBackSource[];
 }
 
 /** The number of heartbeat timeouts for which a silent member is awaited under `--on-loss reset`. */
@@ -63,7 +70,11 @@ export function unavailableGroupsOf(
   observed: Observations,
   groups: readonly Group[] = all,
 ): readonly UnavailableGroup[] {
-  return groups.flatMap((group) => unavailabilityOf(group, k, observed) ?? []);
+  return groups.flatMap((group) => {
+    const trouble = unavailabilityOf(group, k, observed);
+    // A salvage is a failover, for which requests wait.
+    return trouble === undefined || isSalvageable(group, k, trouble, observed) ? [] : trouble;
+  });
 }
 
 /** Describes why the group is unavailable, or returns undefined while it has enough members up. */
@@ -97,7 +108,7 @@ export function isUndoDue(group: Group, k: number, observed: Observations): bool
 /** Returns undefined unless the group is lost, which includes damaged. */
 function lossOf(group: Group, k: number, observed: Observations): UnavailableGroup | undefined {
   const trouble = unavailabilityOf(group, k, observed);
-  if (trouble !== undefined) return trouble.isLost ? trouble : undefined;
+  if (trouble !== undefined) return trouble.isLost && !isSalvageable(group, k, trouble, observed) ? trouble : undefined;
   if (!group.inSync.every((member) => lives(observed, member))) return undefined;
   const { id, epoch, inSync } = group;
   const isDamaged = inSync.some(({ nodeId }) =>
@@ -126,7 +137,29 @@ function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observe
     return stays(holder) ? 'kept' : keepsIndexes ? 'decoded' : 'emptied';
   });
   const missing = dataHolders.filter((holder, position) => fates[position] === 'emptied' && !isAlive(observed, holder));
-  return { ...trouble, survivors, fates, missing };
+  return { ...trouble, survivors, fates, missing, dataHolders, sources: rollBackSources(group, k, observed) };
+}
+
+/**
+ * Returns the effect of the operator's choice, with only the chosen sources, or undefined if `joinIndexes` does not name
+ * exactly the copies on offer.
+ */
+export function withRollBack(loss: LossPreview, joinIndexes: readonly number[] = []): LossPreview | undefined {
+  if (joinIndexes.length === 0) return { ...loss, sources: [] };
+  const { sources, dataHolders } = loss;
+  const areNamed = sources.every(({ ready }) => ready !== undefined && joinIndexes.includes(ready.learner.joinIndex));
+  if (!areNamed || sources.length !== new Set(joinIndexes).size) return undefined;
+  const restored = sources.flatMap(({ partitions }) => partitions.map(({ position }) => position));
+  const fates = loss.fates.map((fate, position) => (restored.includes(position) ? 'rolled-back' : fate));
+  return { ...loss, fates, missing: loss.missing.filter((nodeId) => fates[dataHolders.indexOf(nodeId)] === 'emptied') };
+}
+
+/** Returns the command by which a lost group continues without a loss, if it can (I61). */
+export function planAvoidLoss({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
+  const trouble = unavailabilityOf(group, k, observed);
+  return trouble !== undefined && isSalvageable(group, k, trouble, observed)
+    ? planSalvage(group, trouble, observed)
+    : undefined;
 }
 
 /**
@@ -136,9 +169,11 @@ function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observe
 export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const trouble = lossOf(group, map.k, observed);
   if (trouble === undefined) return undefined;
-  const isAsked = observed.acceptedLosses.some(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
-  if (!isAsked && !isResetDue(group, map.k, trouble, observed)) return undefined;
-  const { survivors, fates, missing } = previewLoss(group, map.k, trouble, observed);
+  const asked = observed.acceptedLosses.find(({ group: id, epoch }) => id === group.id && epoch === group.epoch);
+  if (asked === undefined && !isResetDue(group, map.k, trouble, observed)) return undefined;
+  const decided = withRollBack(previewLoss(group, map.k, trouble, observed), asked?.rollBackTo);
+  if (decided === undefined) return undefined;
+  const { survivors, fates, missing, sources } = decided;
   const isUnheard = survivors.some((member) => !lives(observed, member));
   const leaves = group.inSync.filter((member) => !survivors.some((other) => sameMember(other, member)));
   const leasesRun = leaves.some((member) => !leaseIsOver(observed, group, member));
@@ -147,7 +182,11 @@ export function planAcceptLoss(map: ClusterMap, group: Group, observed: Observat
     const incarnation = observed.nodes.get(nodeId)?.incarnation;
     return fates[position] === 'emptied' && incarnation !== undefined ? [{ nodeId, incarnation }] : [];
   });
-  return { type: 'accept-loss', group: group.id, epoch: group.epoch, survivors, beginners };
+  const command = { type: 'accept-loss', group: group.id, epoch: group.epoch, survivors, beginners } as const;
+  const promoted = sources.flatMap(({ ready }) => ready ?? []);
+  if (promoted.length === 0) return command;
+  const joinIndexes = promoted.map(({ learner }) => learner.joinIndex);
+  return { ...command, rollBack: { joinIndexes, declarations: promoted.flatMap(({ declarations }) => declarations) } };
 }
 
 /** Returns the command that acknowledges the group's last loss, or undefined unless an operator has acknowledged it. */

@@ -17,10 +17,12 @@ import {
   isFormer,
   type JoiningMember,
   type LossNotice,
+  membersOf,
   neededMembers,
   shardPositionOf,
   primaryOf,
   sameMember,
+  UNDONE_VERSIONS,
 } from './cluster-map.js';
 import { checkCode } from '../code-layout.js';
 import { type AttributedDeclaration, type MapCommand, SPARED } from './map-commands.js';
@@ -65,6 +67,8 @@ export function applyMapCommand(map: ClusterMap, command: MapCommand, raftIndex:
       return changeGroup(map, command, (group) => raiseFloor(group, command));
     case 'accept-loss':
       return changeGroup(map, command, (group) => acceptLoss(group, command, map.k));
+    case 'salvage':
+      return changeGroup(map, command, (group) => salvage(group, command, map.k));
     case 'replace-holder':
       return changeGroup(map, command, (group) => replaceHolder(group, command, map.k));
     case 'acknowledge-loss':
@@ -179,7 +183,7 @@ function undo(group: Group, { epoch, successions }: CommandOf<'undo'>, k: number
   });
 }
 
-function join(group: Group, { epoch, member, replaces }: CommandOf<'join'>, raftIndex: number): Group {
+function join(group: Group, { epoch, member, replaces, orphans }: CommandOf<'join'>, raftIndex: number): Group {
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
   const isNoHolder = !group.holders.includes(member.nodeId);
@@ -190,7 +194,7 @@ function join(group: Group, { epoch, member, replaces }: CommandOf<'join'>, raft
   const replacesAnotherAttempt = (earlier?.joinIndex ?? 0) !== replaces;
   if (replacesAnotherAttempt) return group;
   const others = group.joining.filter((learner) => learner !== earlier);
-  const joining = byPosition(group, [...others, { ...member, joinIndex: raftIndex }]);
+  const joining = byPosition(group, [...others, { ...member, joinIndex: raftIndex, ...(orphans && { orphans }) }]);
   return withFormer({ ...group, joining }, formerWithout(group, member.nodeId));
 }
 
@@ -225,9 +229,9 @@ function promote(group: Group, command: CommandOf<'promote'>, k: number): Group 
   const learner = learnerOf(group, command);
   const isAnotherAttempt = learner === undefined;
   if (isAnotherAttempt) return group;
-  const isUndeclared = !positionsToDeclare(group, k, learner).every((position) =>
-    command.declarations.some((declaration) => declares(declaration, group, position, learner)),
-  );
+  const isStale = learner.orphans !== undefined;
+  if (isStale) return group;
+  const isUndeclared = !isDeclared(group, k, learner, command.declarations);
   if (isUndeclared) return group;
   const { nodeId, incarnation, takes } = learner;
   const replaced = takes === undefined ? undefined : group.holders[takes];
@@ -239,6 +243,12 @@ function promote(group: Group, command: CommandOf<'promote'>, k: number): Group 
   });
 }
 
+function isDeclared(group: Group, k: number, learner: JoiningMember, by: readonly AttributedDeclaration[]): boolean {
+  return positionsToDeclare(group, k, learner).every((position) =>
+    by.some((declaration) => declares(declaration, group, position, learner)),
+  );
+}
+
 function learnerOf(
   group: Group,
   { member, joinIndex }: { readonly member: GroupMember; readonly joinIndex: number },
@@ -248,11 +258,12 @@ function learnerOf(
 
 /**
  * Returns the positions whose primaries must declare a learner complete: its own for a data position, and all for a
- * parity position.
+ * parity position. Orphans have no primary that could.
  */
-export function positionsToDeclare(group: Group, k: number, learner: GroupMember): readonly number[] {
+export function positionsToDeclare(group: Group, k: number, learner: JoiningMember): readonly number[] {
   const position = shardPositionOf(group, learner.nodeId);
-  return position < k ? [position] : Array.from({ length: k }, (_, each) => each);
+  const held = position < k ? [position] : Array.from({ length: k }, (_, each) => each);
+  return held.filter((each) => learner.orphans?.includes(each) !== true);
 }
 
 /** Returns whether the primary of `position` declares this attempt of `learner` complete in the group's epoch. */
@@ -317,7 +328,46 @@ export function isSucceeded(group: Group, members: readonly GroupMember[]): bool
   );
 }
 
-function acceptLoss(group: Group, { epoch, survivors, beginners }: CommandOf<'accept-loss'>, k: number): Group {
+function salvage(group: Group, { epoch, survivors }: CommandOf<'salvage'>, k: number): Group {
+  const isOfAnotherEpoch = epoch !== group.epoch;
+  if (isOfAnotherEpoch) return group;
+  const inSync = group.inSync.filter((member) => survivors.some((other) => sameMember(other, member)));
+  const namesAStranger = inSync.length !== survivors.length;
+  if (namesAStranger) return group;
+  const isNoLoss = inSync.length >= neededMembers(group, k);
+  if (isNoLoss || !hasParityHolder(group, k, inSync)) return group;
+  return reconfigure(withFormer(group, []), k, { inSync, joining: [], isSalvaging: true });
+}
+
+function hasParityHolder({ holders }: Group, k: number, members: readonly GroupMember[]): boolean {
+  return members.some(({ nodeId }) => holders.indexOf(nodeId) >= k);
+}
+
+function withoutSalvage({ isSalvaging: _before, ...group }: Group): Group {
+  return group;
+}
+
+/** Returns the learners that the command rolls back to, or undefined if I62 does not allow them. */
+function restoredBy(
+  group: Group,
+  { survivors, rollBack }: CommandOf<'accept-loss'>,
+  k: number,
+): readonly GroupMember[] | undefined {
+  if (rollBack === undefined) return [];
+  const learners = group.joining.filter(({ joinIndex }) => rollBack.joinIndexes.includes(joinIndex));
+  const isAnotherAttempt = learners.length !== rollBack.joinIndexes.length;
+  const mixesCopies = learners.length > 1 && hasParityHolder(group, k, learners);
+  const isOrphan = (position: number): boolean =>
+    !membersOf(group, k, position).some(({ nodeId }) => isNamed(survivors, nodeId));
+  const areReady = learners.every(
+    (learner) => learner.orphans?.every(isOrphan) === true && isDeclared(group, k, learner, rollBack.declarations),
+  );
+  if (isAnotherAttempt || mixesCopies || !areReady) return undefined;
+  return learners.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }));
+}
+
+function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number): Group {
+  const { epoch, survivors, beginners } = command;
   const isOfAnotherEpoch = epoch !== group.epoch;
   if (isOfAnotherEpoch) return group;
   const namesANodeTwice = repeats([...survivors, ...beginners].map(({ nodeId }) => nodeId));
@@ -327,16 +377,20 @@ function acceptLoss(group: Group, { epoch, survivors, beginners }: CommandOf<'ac
   // With everybody staying, what is lost are shards, not members.
   const isNoLoss = survivors.length >= neededMembers(group, k) && survivors.length < group.inSync.length;
   if (isNoLoss) return group;
-  const keepsIndexes = survivors.some(({ nodeId }) => group.holders.indexOf(nodeId) >= k);
-  const begins = (nodeId: NodeId): boolean => !keepsIndexes && !isNamed(survivors, nodeId);
+  const restored = restoredBy(group, command, k);
+  if (restored === undefined) return group;
+  const staying = [...survivors, ...restored];
+  const keepsIndexes = hasParityHolder(group, k, staying);
+  const begins = (nodeId: NodeId): boolean => !keepsIndexes && !isNamed(staying, nodeId);
   const dataHolders = group.holders.slice(0, k);
   const beginsElsewhere =
     beginners.length !== dataHolders.filter(begins).length ||
     !beginners.every(({ nodeId }) => dataHolders.includes(nodeId) && begins(nodeId));
   if (beginsElsewhere) return group;
   const { versionFloor } = group;
-  return reconfigure(withFormer(group, []), k, {
-    inSync: [...survivors, ...beginners],
+  return reconfigure(withFormer(withoutSalvage(group), []), k, {
+    inSync: [...staying, ...beginners],
+    ...(restored.length > 0 && { undone: (group.undone ?? 0) + Math.ceil(versionFloor / UNDONE_VERSIONS) }),
     joining: [],
     lossGeneration: group.lossGeneration + 1,
     loss: 'declared',
@@ -392,7 +446,7 @@ function reconfigure(group: Group, k: number, changed: Partial<Group>): Group {
   const joining = isComplete ? next.joining : next.joining.filter(({ takes }) => takes === undefined);
   const reconfigured = { ...next, inSync, joining, acting: chooseActing({ ...next, inSync }, k) };
   assertGroup(reconfigured, k);
-  return reconfigured;
+  return inSync.length < k ? reconfigured : withoutSalvage(reconfigured);
 }
 
 function byPosition<Member extends GroupMember>(group: Group, members: readonly Member[]): readonly Member[] {

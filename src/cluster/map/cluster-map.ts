@@ -20,6 +20,8 @@ export interface JoiningMember extends GroupMember {
   readonly joinIndex: number;
   /** For a newcomer to which a shard position moves (I17), the position that another node still holds. */
   readonly takes?: number;
+  /** The partitions without a running member, for which this attempt uses the node's retained state (I62). */
+  readonly orphans?: readonly number[];
 }
 
 export interface Group {
@@ -36,7 +38,7 @@ export interface Group {
   readonly epoch: number;
   /**
    * The in-sync members in position order. Each is a holder, and no node is listed twice. There are at least k, except
-   * after a declared loss until learners have caught up.
+   * after a declared loss or `salvage`, until learners have caught up.
    */
   readonly inSync: readonly GroupMember[];
   /** The learners: either out-of-sync holders in position order, or one newcomer while all holders are in sync. */
@@ -61,7 +63,7 @@ export interface Group {
    * exceeds all logStarts.
    */
   readonly versionFloor: number;
-  /** The number of times the group has rolled back to its disks (I32). It is omitted if the group never has. */
+  /** The steps of 2^24 by which rollbacks have raised the group's versions (I32, I63). It is omitted if there are none. */
   readonly undone?: number;
   /**
    * The incarnations that are no longer in sync but whose disks still have every committed entry. No primary commits
@@ -69,6 +71,8 @@ export interface Group {
    * none.
    */
   readonly former?: readonly GroupMember[];
+  /** Set while fewer than k members are in sync although no loss has been declared for that (I61). */
+  readonly isSalvaging?: true;
 }
 
 /**
@@ -82,6 +86,12 @@ export interface Group {
  */
 export const LOSS_NOTICES = ['none', 'began-empty', 'declared', 'undone'] as const;
 export type LossNotice = (typeof LOSS_NOTICES)[number];
+
+/**
+ * The amount by which versions are raised each time that entries are undone. At most half as many entries can be
+ * undone, so no version is assigned twice (I32).
+ */
+export const UNDONE_VERSIONS = 2 ** 24;
 
 export interface ClusterMap {
   /** The numbers of data and parity positions in a group; 0 until the groups are created. */

@@ -15,6 +15,11 @@ export interface CompleteLearner {
 
 /** Returns the complete learners that still send heartbeats and whose attempt no node reports as broken. */
 export function completeLearners(group: Group, k: number, observed: Observations): readonly CompleteLearner[] {
+  return declaredLearners(group, k, observed).filter(({ learner }) => learner.orphans === undefined);
+}
+
+/** Like `completeLearners`, but includes the attempts with orphans, which only a rollback promotes (I62). */
+export function declaredLearners(group: Group, k: number, observed: Observations): readonly CompleteLearner[] {
   if (group.joining.length === 0) return [];
   const declared = declarationsFor(group, observed);
   return group.joining.flatMap((learner) => {

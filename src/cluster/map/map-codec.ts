@@ -12,7 +12,8 @@
  * A map is written in format 1 unless a shard position is moving, which is possible from cluster version 2 on; earlier
  * releases read no other format. Format 3, from version 5 on, is format 2 with `undone` after each group, and is
  * written once any group has it. Format 4, from version 7 on, is format 3 followed in each group by the list of former
- * members, and is written while there are any.
+ * members, and is written while there are any. Format 5, from version 10 on, adds to each group `isSalvaging` (1 byte)
+ * and the orphans of each learner, and is written while a group has either.
  *
  *   command := ENTRY_KIND.map format(1 byte) kind(1 byte) fields in the order of map-commands.ts
  */
@@ -45,6 +46,7 @@ const FORMAT = 1;
 const FORMAT_WITH_MOVES = 2;
 const FORMAT_WITH_UNDONE = 3;
 const FORMAT_WITH_FORMER = 4;
+const FORMAT_WITH_RETAINED = 5;
 const KIND = {
   'create-groups': 1,
   remove: 2,
@@ -61,10 +63,13 @@ const KIND = {
   resume: 28,
   undo: 29,
   'forget-former': 30,
+  salvage: 33,
 } as const;
-/** Commands with the optional field that cluster version 7 added have kinds of their own. */
+/** Commands with an optional field that a later cluster version added have kinds of their own. */
 const REMOVE_KEEPING_COPY = 31;
 const RESUME_WITH_FORMER = 32;
+const JOIN_WITH_ORPHANS = 34;
+const ACCEPT_LOSS_WITH_ROLL_BACK = 35;
 
 export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
   const format = oldestFormatOf(map);
@@ -74,11 +79,13 @@ export function encodeMap(map: ClusterMap): Uint8Array<ArrayBuffer> {
     writeGroup(writer, group, format !== FORMAT);
     if (format >= FORMAT_WITH_UNDONE) writer.varint(group.undone ?? 0);
     if (format >= FORMAT_WITH_FORMER) writeMembers(writer, group.former ?? []);
+    if (format >= FORMAT_WITH_RETAINED) writeRetained(writer, group);
   });
   return writer.finish();
 }
 
 function oldestFormatOf({ groups }: ClusterMap): number {
+  if (groups.some(usesRetained)) return FORMAT_WITH_RETAINED;
   if (groups.some(({ former }) => former !== undefined)) return FORMAT_WITH_FORMER;
   if (groups.some(({ undone }) => undone !== undefined)) return FORMAT_WITH_UNDONE;
   const hasMoves = groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
@@ -88,7 +95,7 @@ function oldestFormatOf({ groups }: ClusterMap): number {
 /** Decodes a cluster map. Throws MalformedBytes on invalid input. */
 export function decodeMap(bytes: Uint8Array): ClusterMap {
   const reader = new ByteReader(bytes);
-  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_FORMER);
+  const format = readFormat(reader, 'cluster map', FORMAT, FORMAT_WITH_RETAINED);
   const k = reader.varint();
   const m = reader.varint();
   let id = 0;
@@ -96,7 +103,8 @@ export function decodeMap(bytes: Uint8Array): ClusterMap {
     const group = readGroup(reader, id++, format !== FORMAT);
     const undone = format >= FORMAT_WITH_UNDONE ? reader.varint() : 0;
     const former = format >= FORMAT_WITH_FORMER ? readMembers(reader) : [];
-    return { ...group, ...(undone > 0 && { undone }), ...(former.length > 0 && { former }) };
+    const retained = format >= FORMAT_WITH_RETAINED ? readRetained(reader, group) : {};
+    return { ...group, ...retained, ...(undone > 0 && { undone }), ...(former.length > 0 && { former }) };
   });
   reader.end();
   return { k, m, groups };
@@ -111,6 +119,8 @@ export function encodeMapCommand(command: MapCommand): Uint8Array<ArrayBuffer> {
 function kindOf(command: MapCommand): number {
   if (command.type === 'remove' && command.keepsCopy === true) return REMOVE_KEEPING_COPY;
   if (command.type === 'resume' && command.former !== undefined) return RESUME_WITH_FORMER;
+  if (command.type === 'join' && command.orphans !== undefined) return JOIN_WITH_ORPHANS;
+  if (command.type === 'accept-loss' && command.rollBack !== undefined) return ACCEPT_LOSS_WITH_ROLL_BACK;
   return KIND[command.type];
 }
 
@@ -155,6 +165,24 @@ function readGroup(reader: ByteReader, id: number, withMoves: boolean): Group {
     logStarts: readList(reader, () => reader.varint()),
     versionFloor: reader.varint(),
   };
+}
+
+function usesRetained({ isSalvaging, joining }: Group): boolean {
+  return isSalvaging === true || joining.some(({ orphans }) => orphans !== undefined);
+}
+
+function writeRetained(writer: ByteWriter, { isSalvaging, joining }: Group): void {
+  writer.uint8(isSalvaging === true ? 1 : 0);
+  for (const { orphans = [] } of joining) writeNumbers(writer, orphans);
+}
+
+function readRetained(reader: ByteReader, group: Group): Pick<Group, 'isSalvaging' | 'joining'> {
+  const isSalvaging = reader.uint8() !== 0;
+  const joining = group.joining.map((learner) => {
+    const orphans = readNumbers(reader);
+    return orphans.length === 0 ? learner : { ...learner, orphans };
+  });
+  return { joining, ...(isSalvaging && { isSalvaging }) };
 }
 
 function readLearner(reader: ByteReader, withMoves: boolean): JoiningMember {
@@ -206,6 +234,7 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
       writer.varint(command.group).varint(command.epoch);
       writeMember(writer, command.member);
       writer.varint(command.replaces);
+      if (command.orphans !== undefined) writeNumbers(writer, command.orphans);
       return;
     case 'begin-move':
       writer.varint(command.group).varint(command.epoch).varint(command.position);
@@ -229,7 +258,13 @@ function writeCommand(writer: ByteWriter, command: MapCommand): void {
     case 'accept-loss':
       writer.varint(command.group).varint(command.epoch);
       writeMembers(writer, command.survivors);
-      return writeMembers(writer, command.beginners);
+      writeMembers(writer, command.beginners);
+      if (command.rollBack === undefined) return;
+      writeNumbers(writer, command.rollBack.joinIndexes);
+      return writeList(writer, command.rollBack.declarations, (declaration) => writeDeclaration(writer, declaration));
+    case 'salvage':
+      writer.varint(command.group).varint(command.epoch);
+      return writeMembers(writer, command.survivors);
     case 'replace-holder':
       writer.varint(command.group).varint(command.epoch);
       writeNodeId(writer, command.holder);
@@ -282,6 +317,10 @@ function readCommand(reader: ByteReader): MapCommand {
       };
     case KIND.join:
       return { type: 'join', group: group(), epoch: epoch(), member: readMember(reader), replaces: reader.varint() };
+    case JOIN_WITH_ORPHANS: {
+      const named = { group: group(), epoch: epoch(), member: readMember(reader) };
+      return { type: 'join', ...named, replaces: reader.varint(), orphans: readNumbers(reader) };
+    }
     case KIND['begin-move']:
       return {
         type: 'begin-move',
@@ -309,6 +348,17 @@ function readCommand(reader: ByteReader): MapCommand {
       const named = { group: group(), epoch: epoch() };
       return { type: 'accept-loss', ...named, survivors: readMembers(reader), beginners: readMembers(reader) };
     }
+    case ACCEPT_LOSS_WITH_ROLL_BACK:
+      return {
+        type: 'accept-loss',
+        group: group(),
+        epoch: epoch(),
+        survivors: readMembers(reader),
+        beginners: readMembers(reader),
+        rollBack: { joinIndexes: readNumbers(reader), declarations: readList(reader, () => readDeclaration(reader)) },
+      };
+    case KIND.salvage:
+      return { type: 'salvage', group: group(), epoch: epoch(), survivors: readMembers(reader) };
     case KIND['replace-holder']:
       return {
         type: 'replace-holder',
@@ -352,6 +402,14 @@ function writeMembers(writer: ByteWriter, members: readonly GroupMember[]): void
 
 function readMembers(reader: ByteReader): readonly GroupMember[] {
   return readList(reader, () => readMember(reader));
+}
+
+function writeNumbers(writer: ByteWriter, numbers: readonly number[]): void {
+  writeList(writer, numbers, (number) => writer.varint(number));
+}
+
+function readNumbers(reader: ByteReader): readonly number[] {
+  return readList(reader, () => reader.varint());
 }
 
 function writeNodeIds(writer: ByteWriter, nodeIds: readonly NodeId[]): void {

@@ -38,6 +38,12 @@ export interface Succession {
  */
 export const SPARED = 0;
 
+/** The attempts that a rollback promotes, and their declarations for the partitions that are not orphaned. */
+export interface RollBack {
+  readonly joinIndexes: readonly number[];
+  readonly declarations: readonly AttributedDeclaration[];
+}
+
 export type MapCommand =
   /**
    * The first command of a cluster. It creates the groups in epoch 1 with all members in sync, and has no effect if
@@ -78,6 +84,8 @@ export type MapCommand =
       readonly member: GroupMember;
       /** The joinIndex of the node's earlier attempt that this one replaces, or 0 if there is none. */
       readonly replaces: number;
+      /** See JoiningMember. Requires cluster version 10. */
+      readonly orphans?: readonly number[];
     }
   /**
    * Starts moving the shard position `position` to `member`, which has none in the group. It is a learner while the
@@ -162,6 +170,18 @@ export type MapCommand =
       readonly epoch: number;
       readonly survivors: readonly GroupMember[];
       readonly beginners: readonly GroupMember[];
+      /** I62: these learners come in sync, and their orphans do not restart empty. Requires cluster version 10. */
+      readonly rollBack?: RollBack;
+    }
+  /**
+   * I61: removes all members but the `survivors`, which are fewer than k and include a parity holder. It starts a new
+   * epoch, and declares no loss. Requires cluster version 10.
+   */
+  | {
+      readonly type: 'salvage';
+      readonly group: number;
+      readonly epoch: number;
+      readonly survivors: readonly GroupMember[];
     }
   /**
    * Gives the shard position of `holder`, which was removed from the cluster or has been down for too long, to `by`,

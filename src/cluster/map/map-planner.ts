@@ -3,8 +3,8 @@
  * Raft leader's observations, and returns at most one command per group. The command is proposed through Raft, and its
  * group is planned again after it has been applied. A second proposal of the same command has no effect (I3).
  *
- * Within a group, the order of priority is: resume incarnations from disk, declare a loss, remove members that are
- * gone, respond to a primary that has relinquished the group, forget former members, resolve broken links, remove
+ * Within a group, the order of priority is: resume incarnations from disk, avoid or declare a loss, remove members
+ * that are gone, respond to a primary that has relinquished the group, forget former members, resolve broken links, remove
  * members that are about to stop, drop learners that are gone, raise the version floor, reassign the positions of
  * permanently lost holders, and admit returning nodes as learners.
  *
@@ -30,7 +30,7 @@ import { defaultGroups, sortedNodeIds } from '../default-layout.js';
 import { canDoWithoutFormer, planDeparture, planForgetting } from './former-members.js';
 import type { LetGoRequest } from '../leases/lease-ledger.js';
 import { hasBrokenLink, linkVictim } from './link-failures.js';
-import { isUndoDue, planAcceptLoss, planAcknowledgement } from '../loss/loss-plan.js';
+import { isUndoDue, planAcceptLoss, planAcknowledgement, planAvoidLoss } from '../loss/loss-plan.js';
 import { type MapCommand, SPARED } from './map-commands.js';
 import { planMove, withMovesMade } from '../placement/move-plan.js';
 import {
@@ -60,6 +60,7 @@ import {
 } from '../placement/planned-hand-over.js';
 import { planReplacement } from '../placement/replacement-plan.js';
 import { mayGoOnFromDisks, planResume, planUndo, primariesToDisplace } from '../loss/resume-plan.js';
+import { orphansFor } from '../loss/retained-plan.js';
 import { successorOf } from '../loss/saved-copies.js';
 import { lacksWorkers, machinesOf } from '../membership/machines.js';
 import { inZoneOrder } from '../placement/zones.js';
@@ -209,6 +210,7 @@ function planGroupChange(
   if (isUndoDue(group, map.k, observed)) return planUndo(map, group, observed);
   return (
     planResume(map, group, observed) ??
+    planAvoidLoss(map, group, observed) ??
     planAcceptLoss(map, group, observed) ??
     planRemoval(map, group, observed) ??
     planAnswer(map, group, observed) ??
@@ -377,11 +379,21 @@ function planJoin({ k }: ClusterMap, group: Group, observed: Observations): MapC
     if (!knowsMap(observed, nodeId)) return undefined;
     if (formerMember(group, nodeId) !== undefined && !canDoWithoutFormer(group, k, observed)) return undefined;
     const earlier = group.joining.find((learner) => learner.nodeId === nodeId);
-    if (earlier?.incarnation === incarnation && !isBroken(observed, group, earlier)) return undefined;
+    const member = { nodeId, incarnation };
+    const orphans = orphansFor(group, k, member, observed);
+    const hasSameOrphans = orphans.join() === (earlier?.orphans ?? []).join();
+    if (earlier?.incarnation === incarnation && hasSameOrphans && !isBroken(observed, group, earlier)) return undefined;
     // It was given up for this link: not again before the primary has stopped waiting for it.
     if (earlier === undefined && hasBrokenLink(group, k, observed, nodeId)) return undefined;
-    const member = { nodeId, incarnation };
-    return { type: 'join', group: group.id, epoch: group.epoch, member, replaces: earlier?.joinIndex ?? 0 };
+    const replaces = earlier?.joinIndex ?? 0;
+    return {
+      type: 'join',
+      group: group.id,
+      epoch: group.epoch,
+      member,
+      replaces,
+      ...(orphans.length > 0 && { orphans }),
+    };
   });
 }
 

@@ -9,13 +9,7 @@ import { MAX_TIMEOUT_FACTOR, AdaptiveTimeout } from '../../base/adaptive-timeout
 import { type ClusterMap, EMPTY_MAP, type Group } from './cluster-map.js';
 import type { Code } from '../code-layout.js';
 import type { EccTimings } from '../leases/ecc-timings.js';
-import {
-  type GroupEpoch,
-  type UnavailableGroup,
-  type Heartbeat,
-  type HeartbeatReply,
-  sameRequests,
-} from '../leases/heartbeat.js';
+import { type UnavailableGroup, type Heartbeat, type HeartbeatReply, sameRequests } from '../leases/heartbeat.js';
 import { LeaseLedger, type LetGoRequest } from '../leases/lease-ledger.js';
 import { type LossPreview, previewLosses, unavailableGroupsOf } from '../loss/loss-plan.js';
 import type { LossPolicy } from '../loss/losses.js';
@@ -23,6 +17,7 @@ import type { MapCommand } from './map-commands.js';
 import { planLetGo, planMapChanges } from './map-planner.js';
 import { moveReason } from '../placement/move-plan.js';
 import {
+  type AcceptedLoss,
   type HandOverRequest,
   isAlive,
   isSilent,
@@ -89,7 +84,7 @@ export class NodeObserver {
   private readonly members: () => readonly NodeId[];
   private readonly clusterVersion: () => number;
   private readonly moves = new MoveAttempts();
-  private acceptedLosses: readonly GroupEpoch[] = [];
+  private acceptedLosses: readonly AcceptedLoss[] = [];
   private acknowledgedLosses: readonly LossName[] = [];
   private readonly emptying = new Set<NodeId>();
   private readonly removing = new Set<NodeId>();
@@ -266,7 +261,7 @@ export class NodeObserver {
   }
 
   /** Records that an operator has accepted the losses of these groups. They are declared as soon as possible. */
-  acceptLosses(losses: readonly GroupEpoch[]): void {
+  acceptLosses(losses: readonly AcceptedLoss[]): void {
     this.acceptedLosses = losses;
   }
 

@@ -28,6 +28,12 @@ export interface LossName {
   readonly lossGeneration: number;
 }
 
+/** An operator's decision about a lost group. */
+export interface AcceptedLoss extends GroupEpoch {
+  /** The join indexes of the copies to roll back to (I62). Without any, orphaned partitions restart empty. */
+  readonly rollBackTo?: readonly number[];
+}
+
 /** The groups that primaries have been asked to hand over together, so that planned changes can be made. */
 export interface HandOverRequest {
   readonly groups: readonly GroupEpoch[];
@@ -75,7 +81,7 @@ export interface Observations {
   readonly removing: ReadonlySet<NodeId>;
   /** The policy for lost groups, and the groups and epochs whose loss an operator has accepted. */
   readonly lossPolicy: LossPolicy;
-  readonly acceptedLosses: readonly GroupEpoch[];
+  readonly acceptedLosses: readonly AcceptedLoss[];
   /** The losses that an operator has acknowledged. */
   readonly acknowledgedLosses: readonly LossName[];
 }

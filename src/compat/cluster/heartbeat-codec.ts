@@ -71,6 +71,7 @@ export function decodeHeartbeat(bytes: Uint8Array): Heartbeat {
     packedFrom: 0,
     keepsCopy: false,
     commitsWaiting: [],
+    retained: [],
     adopting: [],
     halting: false,
     resumes: [],

@@ -102,6 +102,7 @@ function writeHeartbeat(heartbeat: Heartbeat): wire.Heartbeat {
     resumes: heartbeat.resumes.map((life) => ({ ...life, logs: [...life.logs] })),
     commitsWaiting: [...heartbeat.commitsWaiting],
     adopting: [...heartbeat.adopting],
+    retained: heartbeat.retained.map((copy) => ({ ...copy, partitions: [...copy.partitions] })),
   };
 }
 

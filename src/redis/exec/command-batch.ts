@@ -70,6 +70,7 @@ const REFUSALS: readonly ErrorCode[] = [
   'KEY_TOO_LARGE',
   'INVALID_ARGUMENT',
   'STORE_FULL',
+  'NO_REPLICAS',
   'NOT_ALLOWED',
 ];
 

@@ -19,6 +19,7 @@ export function failureText(error: unknown, isWrite = false): string {
   if (code === 'NOT_AUTHENTICATED') return `NOAUTH Authentication required: ${message}`;
   if (code === 'NOT_ALLOWED') return `NOPERM ${message}`;
   if (code === 'WRONG_TYPE') return WRONG_TYPE;
+  if (code === 'NO_REPLICAS') return 'NOREPLICAS Not enough good replicas to write.';
   if (code === 'STORE_FULL') return `OOM command not allowed when used memory > 'maxmemory': ${message}`;
   if (code === 'NOT_ENOUGH_NODES') return `CLUSTERDOWN ${message}`;
   if (retryable) return `TRYAGAIN ${message}`;

@@ -9,6 +9,7 @@ import type { RecoveringNode } from '../../recovery/recovery-state.js';
 import { lostGroups, reportsLoss } from './cluster-state.js';
 import { aboutHost, joinCommand, replaceCommand } from './start-command.js';
 import { additionalWorkers, electorsUp } from './machines.js';
+import { mayRollBack, ROLL_BACK } from './write-guarantee.js';
 import { successorsOf } from './node-places.js';
 import { summary, waitingPlaces } from './sentences.js';
 import { describeProgress, progressEvent } from './recovery-events.js';
@@ -253,6 +254,7 @@ function decisions(report: ClusterReport): readonly string[] {
     const hasJournals = report.nodes.some(({ ecc }) => ecc?.persistence?.persist === 'everysec');
     return [
       ...(hasJournals ? [READ_JOURNALS] : []),
+      ...(mayRollBack(report) ? [ROLL_BACK] : []),
       'more shards are lost or corrupt than the erasure code tolerates. Review the loss, and continue without ' +
         'the lost data: dcache cluster recover --accept-data-loss',
     ];

@@ -5,7 +5,7 @@ import { newMap } from '../../cluster/some-maps.js';
 import { clusterOf, DOWN } from '../some-reports.js';
 
 const MAP = reportMap(newMap(3, 2), 7);
-const LOSS = { epoch: 1, over: ['n1', 'n3'], silent: ['n4'], survivors: ['n2', 'n5'], missing: [] };
+const LOSS = { epoch: 1, over: ['n1', 'n3'], silent: ['n4'], survivors: ['n2', 'n5'], missing: [], copies: [] };
 
 test('says of each group who is gone and what becomes of its partitions, and what that is of the whole', () => {
   const text = describeLoss(

@@ -128,6 +128,8 @@ describe('a group that is damaged', () => {
     expect(unavailableGroupsOf(MAP, observed)).toEqual([]);
     expect(previewLosses(MAP, observed)).toEqual([
       {
+        dataHolders: ['n1', 'n2', 'n3'],
+        sources: [],
         group: 0,
         epoch: 1,
         over: [],

@@ -26,7 +26,7 @@ test('only a map in which a place moves takes a form that release 0.1.0 does not
   const moving = applyAll(map, [{ type: 'begin-move', group: 0, epoch: 1, position: 1, member: life(4) }]);
   expect([encodeMap(map)[0], encodeMap(moving)[0]]).toEqual([1, 2]);
   expect(decodeMap(encodeMap(moving))).toEqual(moving);
-  expect(() => decodeMap(encodeMap(map).with(0, 5))).toThrow(/format 5, this version reads 1 to 4/);
+  expect(() => decodeMap(encodeMap(map).with(0, 6))).toThrow(/format 6, this version reads 1 to 5/);
 });
 
 test('bytes of another kind of entry are refused', () => {

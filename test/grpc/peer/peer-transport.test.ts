@@ -184,6 +184,13 @@ describe.each([
     keepsCopy: true,
     commitsWaiting: [0, 3],
     adopting: [2],
+    retained: [
+      {
+        group: 1,
+        readyJoinIndex: 9,
+        partitions: [{ position: 1, lastIndex: 7, lastEpoch: 2, asOfMs: 2 ** 41, lostRecords: 3 }],
+      },
+    ],
     refillPaused: true,
     damaged: [{ group: 3, epoch: 4 }],
   };
@@ -214,7 +221,7 @@ describe.each([
             ...(version === 1
               ? { mostPlaces: 0, loads: [], packedFrom: 0, zone: '', halting: false, resumes: [] }
               : {}),
-            ...(version === 1 ? { keepsCopy: false, commitsWaiting: [], adopting: [] } : {}),
+            ...(version === 1 ? { keepsCopy: false, commitsWaiting: [], adopting: [], retained: [] } : {}),
           },
         },
         { type: 'heartbeat-reply', reply: FULL_REPLY },

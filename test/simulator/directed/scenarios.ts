@@ -6,6 +6,7 @@ import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
+import { RETAINED_SCENARIOS } from './retained-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
 import { STAGED_SCENARIOS } from './staged-scenarios.js';
 import { VOTER_SCENARIOS } from './voter-scenarios.js';
@@ -18,6 +19,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...LEASE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLICATION_SCENARIOS,
+    ...RETAINED_SCENARIOS,
     ...BACKUP_SCENARIOS,
     ...SETTING_SCENARIOS,
     ...VOTER_SCENARIOS,

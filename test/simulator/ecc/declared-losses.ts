@@ -86,7 +86,7 @@ export class DeclaredLosses {
     const what = `group ${after.id}, epoch ${after.epoch}`;
     this.declared++;
     const living = survivorsOf(this.cluster, before).length;
-    if (living >= neededMembers(before, map.k)) {
+    if (living >= (before.isSalvaging === true ? map.k : neededMembers(before, map.k))) {
       this.cluster.fail('only what is lost is declared lost', `${what}: ${living} members live`);
     }
     if (after.lossGeneration !== before.lossGeneration + 1) {
@@ -110,4 +110,13 @@ export class DeclaredLosses {
     // A hash ends when somebody asks for a part of it that is lost, however late that is.
     for (const hash of lost) if (HASH_KEYS.includes(hash)) historyKeysOf(hash).forEach(lose);
   }
+}
+
+/** Returns the names of the partitions that the change rolls back to retained copies. */
+export function rolledBackBy({ command, before }: MapChange): readonly string[] {
+  if (command.type !== 'accept-loss') return [];
+  const promoted = before.groups[command.group]?.joining.filter(
+    ({ joinIndex }) => command.rollBack?.joinIndexes.includes(joinIndex) === true,
+  );
+  return (promoted ?? []).flatMap(({ orphans = [] }) => orphans.map((position) => `${command.group}.${position}`));
 }

@@ -17,7 +17,7 @@ import type { EccParameters } from '../scenario/ecc-parameters.js';
 import type { PlaneDeps, PlaneSetup, SimMode } from '../sim-mode.js';
 import type { World } from '../world.js';
 import { DataNet } from './data-net.js';
-import { DeclaredLosses } from './declared-losses.js';
+import { DeclaredLosses, rolledBackBy } from './declared-losses.js';
 import { lifeOf, type EccCluster } from './ecc-cluster.js';
 import type { EccLife } from './ecc-life.js';
 import { eccMishaps } from './ecc-mishaps.js';
@@ -68,6 +68,7 @@ const COUNTED_COMMANDS = [
   'resume',
   'undo',
   'forget-former',
+  'salvage',
 ] as const;
 
 const { kernel } = chooseKernel();
@@ -89,7 +90,7 @@ export class EccMode implements SimMode, EccCluster {
   /** By host, of the life that runs. */
   private readonly planes = new Map<string, EccSimPlane>();
   private running: readonly EccLife[] = [];
-  private readonly folders: ValueFolders;
+  readonly folders: ValueFolders;
   private readonly maps: MapChecker;
   private readonly leases: LeaseChecker;
   private readonly absences: AbsenceChecker;
@@ -182,6 +183,10 @@ export class EccMode implements SimMode, EccCluster {
         this.absences.onMapChange(change);
         this.losses.onMapChange(change);
         this.powerCuts.onMapChange(change);
+        for (const name of rolledBackBy(change)) {
+          this.logs.forget(name);
+          this.states.undoBehind(name, -1);
+        }
         if (
           change.after.groups.some(
             ({ id, inSync }) =>

@@ -150,6 +150,7 @@ export class EccSimPlane implements SimPlane {
       files: new SimSnapshotFiles(disk.folder, thread, world.parameters.disk.maxFileStepMs, prng.fork()),
       recoveryRate: ecc.recoveryRate,
       memoryRules,
+      minReplicas: deps.minReplicas,
       code: ecc.code,
       pieceSizes: SIM_PIECES,
       layout: ecc.layout,

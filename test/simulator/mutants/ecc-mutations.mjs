@@ -8,6 +8,7 @@ import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
+import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
 import { SETTING_MUTATIONS } from './setting-mutations.mjs';
 import { STAGED_MUTATIONS } from './staged-mutations.mjs';
 import { VOTER_MUTATIONS } from './voter-mutations.mjs';
@@ -237,8 +238,8 @@ export const ECC_MUTATIONS = [
     world: 'group',
     breaks: 'I12: a learner applies its log exactly to the cut of a segment before it takes it in',
     file: 'src/replication/receiver.ts',
-    find: '    this.applyThrough(current, index);\n    const { memory, kept } = this.deps;',
-    put: '    const { memory, kept } = this.deps;',
+    find: '    this.applyThrough(current, index);\n    const { memory } = this.deps;',
+    put: '    const { memory } = this.deps;',
   },
   {
     name: 'answer-from-uncommitted-state',
@@ -409,8 +410,8 @@ export const ECC_MUTATIONS = [
     name: 'old-holder-dropped-early',
     breaks: 'I18: a place moves when the newcomer holds all that the old holder did',
     file: 'src/cluster/map/apply-map-command.ts',
-    find: '  return position < k ? [position]',
-    put: '  if (learner.takes !== undefined) return [];\n  return position < k ? [position]',
+    find: '  const held = position < k ? [position]',
+    put: '  if (learner.takes !== undefined) return [];\n  const held = position < k ? [position]',
   },
   {
     name: 'place-moves-without-letting-go',
@@ -559,6 +560,7 @@ export const ECC_MUTATIONS = [
   ...TRANSACTION_MUTATIONS,
   ...STAGED_MUTATIONS,
   ...BACKUP_MUTATIONS,
+  ...RETAINED_MUTATIONS,
   ...SETTING_MUTATIONS,
   ...VOTER_MUTATIONS,
   ...JOURNAL_MUTATIONS,

@@ -4,9 +4,9 @@
  */
 import { DcacheError } from '../../../base/errors.js';
 import type { ClusterMap, Group } from '../../../cluster/map/cluster-map.js';
-import type { GroupEpoch } from '../../../cluster/leases/heartbeat.js';
+import type { AcceptedLoss } from '../../../cluster/map/observations.js';
 import type { NodeObserver } from '../../../cluster/map/node-observer.js';
-import type { LossPreview } from '../../../cluster/loss/loss-plan.js';
+import { type LossPreview, withRollBack } from '../../../cluster/loss/loss-plan.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import { AppliedWaiters } from '../raft/applied-waiters.js';
 
@@ -37,20 +37,21 @@ export class DataLosses {
    * if the preview is out of date, and with NOT_ENOUGH_NODES while a node that must start empty is down.
    * @param losses The losses as returned by `preview`.
    */
-  async accept(losses: readonly GroupEpoch[]): Promise<void> {
+  async accept(losses: readonly AcceptedLoss[]): Promise<void> {
     const known = this.preview();
-    for (const { group, epoch } of losses) {
+    for (const { group, epoch, rollBackTo } of losses) {
       const loss = known.find((other) => other.group === group && other.epoch === epoch);
-      if (loss === undefined) {
+      const decided = loss && withRollBack(loss, rollBackTo);
+      if (decided === undefined) {
         const told = `group ${group} has changed since the loss was previewed; preview it again`;
         throw new DcacheError('INVALID_ARGUMENT', told);
       }
-      if (loss.missing.length > 0) {
-        const told = `group ${group} restarts empty on ${loss.missing.join(', ')}, which must be up: start it first`;
+      if (decided.missing.length > 0) {
+        const told = `group ${group} restarts empty on ${decided.missing.join(', ')}, which must be up: start it first`;
         throw new DcacheError('NOT_ENOUGH_NODES', told);
       }
     }
-    const isOver = ({ group, epoch }: GroupEpoch): boolean => (this.group(group)?.epoch ?? 0) > epoch;
+    const isOver = ({ group, epoch }: AcceptedLoss): boolean => (this.group(group)?.epoch ?? 0) > epoch;
     this.deps.monitor.acceptLosses(losses);
     this.deps.onAsked();
     await this.waiters.until(() => losses.every(isOver));

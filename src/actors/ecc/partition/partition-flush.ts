@@ -42,6 +42,8 @@ export class PartitionFlush {
     if (this.service.hasEnded) return this.service.giveUp(pending);
     if (!primary.serving || primary.isFull || this.service.isDraining)
       return this.service.wait(pending, () => this.flush(pending));
+    const lack = this.deps.replicaRefusal?.();
+    if (lack !== undefined) return pending.failed(lack);
     if (this.locks.holdsUp(pending, pending.request)) return;
     if (!this.deps.deletesKeysAtomically() || othersStay(primary, pending))
       return this.flushFrom(pending, FIRST_TAG, 0, 0);

@@ -18,6 +18,7 @@ import { Coordinator } from '../transactions/coordinator.js';
 import { Participant } from '../transactions/participant.js';
 import { PartitionLocks } from '../transactions/partition-locks.js';
 import { Resolver } from '../transactions/resolver.js';
+import { needsReplicas } from '../write-redundancy.js';
 import { Admission } from './admission.js';
 import { CollectionChecks } from './collection-checks.js';
 import type { KeyedRequest } from './decisions.js';
@@ -240,6 +241,11 @@ export class SlowPath {
 
   /** Returns whether there is memory for the write now. If not, the request is parked or has been refused. */
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes = 0, cost?: WriteCost): boolean {
+    const lack = this.deps.replicaRefusal?.();
+    if (lack !== undefined && needsReplicas(pending.request, write)) {
+      pending.failed(lack);
+      return false;
+    }
     // The store cannot refuse the writes of a cross-partition transaction later.
     const refusal =
       write.type === 'transaction' ? patchRefusal(costOfPatches(this.deps.primary.store, write.requests)) : undefined;

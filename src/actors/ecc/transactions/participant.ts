@@ -232,7 +232,9 @@ export class Participant {
     // A journal may take a second to make the entry durable, for which no request is kept open.
     const answer = (): void => {
       if (primary.commitIndex < index) return service.wait(pending, answer);
-      const verdict = primary.durableIndex >= index ? 'yes' : 'pending';
+      // Home keeps its record for as long as a rollback could bring the intent back (I64 b).
+      const isRedundant = partition.replicaRefusal?.() === undefined;
+      const verdict = isRedundant && primary.durableIndex >= index ? 'yes' : 'pending';
       reply(pending, beginResponse(verdict, { epoch: transactions.epoch, serial: index }));
     };
     answer();

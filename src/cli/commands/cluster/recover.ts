@@ -10,7 +10,7 @@ import { summary } from '../../../reports/status/sentences.js';
 import { askCluster } from '../../ask-cluster.js';
 import { BaseCommand, connectionFlags, parseDuration, type Connection } from '../../base-command.js';
 import { NegativeAnswer } from '../../failure.js';
-import { acceptDataLoss, confirmWithOperator } from '../../recover/accept-loss.js';
+import { acceptDataLoss, type AcceptLossDeps, confirmWithOperator } from '../../recover/accept-loss.js';
 import { RecoveryScreen } from '../../recover/recovery-screen.js';
 import { type RecoveryWatch, type Verdict } from '../../recover/recovery-watch.js';
 import { watchRecovery } from '../../recover/watch-recovery.js';
@@ -32,7 +32,9 @@ export default class ClusterRecover extends BaseCommand {
       'command that starts a node that is down, and exits when all nodes, or the named ones, are in sync. ' +
       '--explain prints what is missing, what is being done about it, in which order and why, and exits. When ' +
       'more nodes have lost their data than the erasure code tolerates, an operator must decide: ' +
-      '--accept-data-loss shows what can be kept, asks for confirmation, and continues without the rest.',
+      '--accept-data-loss shows what can be kept, asks for confirmation, and continues without the rest. ' +
+      '--roll-back instead returns lost partitions to the older state that an out-of-sync node still has, after ' +
+      'showing its age.',
     'Exit code 0: fully redundant; 3: not within --wait (0s checks once); 6: data is lost, and the loss is ' +
       'not yet accepted or acknowledged. With --json it prints one event per line: "progress" of a node ' +
       '(stage, percent, groups or entries done and in total, and in ecc mode bytes), "start-it-now" with a ' +
@@ -45,6 +47,7 @@ export default class ClusterRecover extends BaseCommand {
     '<%= config.bin %> cluster recover --explain',
     '<%= config.bin %> cluster recover --wait 0s --json',
     '<%= config.bin %> cluster recover --accept-data-loss',
+    '<%= config.bin %> cluster recover --roll-back',
     '<%= config.bin %> cluster recover --acknowledge-loss',
   ];
   static override strict = false;
@@ -67,6 +70,11 @@ export default class ClusterRecover extends BaseCommand {
       env: 'DCACHE_ACCEPT_DATA_LOSS',
       exclusive: ['acknowledge-loss'],
     }),
+    'roll-back': Flags.boolean({
+      description: 'ecc mode: show the age of older copies of lost partitions, then return to them',
+      env: 'DCACHE_ROLL_BACK',
+      exclusive: ['explain', 'accept-data-loss', 'acknowledge-loss'],
+    }),
     'acknowledge-loss': Flags.boolean({
       description: 'ecc mode: acknowledge past data losses, so that status no longer shows them',
       env: 'DCACHE_ACKNOWLEDGE_LOSS',
@@ -77,6 +85,7 @@ export default class ClusterRecover extends BaseCommand {
   async run(): Promise<object> {
     const { argv, flags } = await this.parse(ClusterRecover);
     if (flags['accept-data-loss']) return this.acceptDataLoss(flags);
+    if (flags['roll-back']) return this.acceptDataLoss(flags, { waitMs: parseDuration('wait', flags.wait) });
     const source = reportSource(flags);
     if (flags['acknowledge-loss']) return this.acknowledge(flags, source);
     const asked = argv.map(String);
@@ -148,12 +157,16 @@ export default class ClusterRecover extends BaseCommand {
     }
   }
 
-  private async acceptDataLoss(flags: Connection & { readonly yes: boolean }): Promise<object> {
+  private async acceptDataLoss(
+    flags: Connection & { readonly yes: boolean },
+    rollBack?: AcceptLossDeps['rollBack'],
+  ): Promise<object> {
     const result = await acceptDataLoss({
       flags,
       say: (text) => this.advise(text),
       confirm: this.jsonEnabled() ? undefined : confirmWithOperator(),
       isConfirmed: flags.yes,
+      rollBack,
     });
     if (result.losses.length > 0 && !result.accepted) throw new NegativeAnswer('no data was discarded');
     return result;

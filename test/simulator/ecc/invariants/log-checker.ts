@@ -101,6 +101,11 @@ export class LogChecker {
     return this.committedAtMs.get(`${name}@${index + 1}`) ?? 0;
   }
 
+  /** An operator has rolled the partition back, so its indexes will be used again. */
+  forget(name: string): void {
+    for (const known of [this.committed, this.lastCommitted, this.durable]) known.delete(name);
+  }
+
   private checkPartition(life: EccLife, partition: PartitionSeen): void {
     const { state, name, replica, position } = partition;
     const track = this.trackOf(state);

@@ -123,7 +123,7 @@ export class MapChecker {
     if (!isNewEpoch && changed(({ inSync, acting, lossGeneration }) => [inSync, acting, lossGeneration])) {
       this.fail('I3: a configuration changes with its epoch', what);
     }
-    if (after.lossGeneration === 0 && after.inSync.length < k)
+    if (after.lossGeneration === 0 && after.isSalvaging !== true && after.inSync.length < k)
       this.fail('I3: no removal leaves fewer than k in sync', what);
     this.checkPlaces(what, before, after);
     if (command.type === 'cold-start') return;
@@ -133,6 +133,7 @@ export class MapChecker {
       const isDeclared =
         command.type === 'promote' &&
         learner !== undefined &&
+        learner.orphans === undefined &&
         command.epoch === before.epoch &&
         command.declarations.every(
           ({ joinIndex, epoch, learner: declared }) =>
@@ -143,7 +144,9 @@ export class MapChecker {
       const isHeir =
         ['resume', 'undo'].includes(command.type) &&
         [...before.inSync, ...(before.former ?? [])].some(({ nodeId }) => nodeId === member.nodeId);
-      if (!isDeclared && !beginsEmpty && !isHeir)
+      const isRolledBackTo =
+        command.type === 'accept-loss' && command.rollBack?.joinIndexes.includes(learner?.joinIndex ?? 0) === true;
+      if (!isDeclared && !beginsEmpty && !isHeir && !isRolledBackTo)
         this.fail('I11: members were members or declared learners', `${member.nodeId} by ${what}`);
     }
   }

@@ -30,7 +30,15 @@ export class MemoryChecker {
   check(life: EccLife): void {
     let blockBytes = 0;
     for (const { parity } of life.replicas.values()) blockBytes += parity?.heldBytes ?? 0;
-    for (const { name, state } of life.states()) {
+    const held = [...life.replicas].flatMap(([group, replica]) => [
+      ...Array.from({ length: life.map.k }, (_, position) => ({
+        name: `${group}.${position}`,
+        state: replica.state(position),
+      })),
+      ...replica.retainedStates.map((state) => ({ name: `${group} (retained)`, state })),
+    ]);
+    for (const { name, state } of held) {
+      if (state === undefined) continue;
       for (const segment of state.store.table.all()) blockBytes += segment.heldBytes;
       this.checkTable(life, name, state.store);
       this.checkIndex(life, name, state.store);

@@ -500,6 +500,8 @@ export interface AcceptLossRequest {
 export interface GroupName {
   group: number;
   epoch: number;
+  /** The join indexes of all of the group's copies, to roll back to them. If it is empty, nothing is rolled back. */
+  rollBackTo: number[];
 }
 
 export interface AcceptLossResponse {
@@ -521,6 +523,19 @@ export interface GroupLoss {
   fates: string[];
   /** The nodes that are down but must be up before the loss can be declared. */
   missing: string[];
+  /** The older states to which partitions can be rolled back instead of being emptied. */
+  copies: OlderCopy[];
+}
+
+export interface OlderCopy {
+  position: number;
+  nodeId: string;
+  /** The wall-clock time of the last write that the copy is known to have, or 0 if there was none. */
+  asOfMs: number;
+  /** The records of the copy that can no longer be decoded. */
+  lostRecords: number;
+  /** Identifies the copy in a request. It is 0 while the node is still preparing. */
+  joinIndex: number;
 }
 
 export interface AcknowledgeLossRequest {
@@ -4593,7 +4608,7 @@ export const AcceptLossRequest: MessageFns<AcceptLossRequest> = {
 };
 
 function createBaseGroupName(): GroupName {
-  return { group: 0, epoch: 0 };
+  return { group: 0, epoch: 0, rollBackTo: [] };
 }
 
 export const GroupName: MessageFns<GroupName> = {
@@ -4603,6 +4618,13 @@ export const GroupName: MessageFns<GroupName> = {
     }
     if (message.epoch !== 0) {
       writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.rollBackTo.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.rollBackTo) {
+        writer.uint64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -4635,6 +4657,24 @@ export const GroupName: MessageFns<GroupName> = {
 
             message.epoch = longToNumber(reader.uint64());
             continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.rollBackTo.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.rollBackTo.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -4696,7 +4736,7 @@ export const AcceptLossResponse: MessageFns<AcceptLossResponse> = {
 };
 
 function createBaseGroupLoss(): GroupLoss {
-  return { group: 0, epoch: 0, over: [], silent: [], survivors: [], fates: [], missing: [] };
+  return { group: 0, epoch: 0, over: [], silent: [], survivors: [], fates: [], missing: [], copies: [] };
 }
 
 export const GroupLoss: MessageFns<GroupLoss> = {
@@ -4721,6 +4761,9 @@ export const GroupLoss: MessageFns<GroupLoss> = {
     }
     for (const v of message.missing) {
       writer.uint32(58).string(v!);
+    }
+    for (const v of message.copies) {
+      OlderCopy.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -4792,6 +4835,104 @@ export const GroupLoss: MessageFns<GroupLoss> = {
             }
 
             message.missing.push(reader.string());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.copies.push(OlderCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseOlderCopy(): OlderCopy {
+  return { position: 0, nodeId: "", asOfMs: 0, lostRecords: 0, joinIndex: 0 };
+}
+
+export const OlderCopy: MessageFns<OlderCopy> = {
+  encode(message: OlderCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.position !== 0) {
+      writer.uint32(8).uint32(message.position);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    if (message.asOfMs !== 0) {
+      writer.uint32(24).uint64(message.asOfMs);
+    }
+    if (message.lostRecords !== 0) {
+      writer.uint32(32).uint64(message.lostRecords);
+    }
+    if (message.joinIndex !== 0) {
+      writer.uint32(40).uint64(message.joinIndex);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OlderCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOlderCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.position = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.asOfMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lostRecords = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.joinIndex = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -446,6 +446,7 @@ export interface NewerRequest {
  *   CODEC_WORKER_LOST  UNAVAILABLE          not done     yes
  *   STORE_FULL         RESOURCE_EXHAUSTED   not done     no
  *   DATA_OMITTED       DATA_LOSS            not done     no
+ *   NO_REPLICAS        FAILED_PRECONDITION  not done     no
  */
 export interface ErrorReply {
   /** The error code, from the first column above. */

@@ -174,6 +174,25 @@ export interface Heartbeat {
   commitsWaiting: number[];
   /** The groups whose shutdown image the node's journal has not durably adopted yet. */
   adopting: number[];
+  retained: RetainedCopy[];
+}
+
+/** What a node that is out of sync has retained of a group. */
+export interface RetainedCopy {
+  group: number;
+  partitions: RetainedPartition[];
+  /** The join attempt for whose orphaned partitions the node is ready to become primary, or 0. */
+  readyJoinIndex: number;
+}
+
+export interface RetainedPartition {
+  position: number;
+  lastIndex: number;
+  lastEpoch: number;
+  /** The wall-clock time of the last entry that the node knew to be committed, or 0. */
+  asOfMs: number;
+  /** The records that the node can no longer decode. */
+  lostRecords: number;
 }
 
 /** An earlier incarnation of a node whose complete state of a group has been read from disk. */
@@ -1411,6 +1430,7 @@ function createBaseHeartbeat(): Heartbeat {
     keepsCopy: false,
     commitsWaiting: [],
     adopting: [],
+    retained: [],
   };
 }
 
@@ -1492,6 +1512,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
         writer.uint32(v);
       }
       writer.join();
+    }
+    for (const v of message.retained) {
+      RetainedCopy.encode(v!, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -1712,6 +1735,172 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             break;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.retained.push(RetainedCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRetainedCopy(): RetainedCopy {
+  return { group: 0, partitions: [], readyJoinIndex: 0 };
+}
+
+export const RetainedCopy: MessageFns<RetainedCopy> = {
+  encode(message: RetainedCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.group !== 0) {
+      writer.uint32(8).uint32(message.group);
+    }
+    for (const v of message.partitions) {
+      RetainedPartition.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.readyJoinIndex !== 0) {
+      writer.uint32(24).uint64(message.readyJoinIndex);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetainedCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetainedCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.group = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.partitions.push(RetainedPartition.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.readyJoinIndex = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRetainedPartition(): RetainedPartition {
+  return { position: 0, lastIndex: 0, lastEpoch: 0, asOfMs: 0, lostRecords: 0 };
+}
+
+export const RetainedPartition: MessageFns<RetainedPartition> = {
+  encode(message: RetainedPartition, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.position !== 0) {
+      writer.uint32(8).uint32(message.position);
+    }
+    if (message.lastIndex !== 0) {
+      writer.uint32(16).uint64(message.lastIndex);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(24).uint64(message.lastEpoch);
+    }
+    if (message.asOfMs !== 0) {
+      writer.uint32(32).uint64(message.asOfMs);
+    }
+    if (message.lostRecords !== 0) {
+      writer.uint32(40).uint64(message.lostRecords);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetainedPartition {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetainedPartition();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.position = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.lastIndex = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.lastEpoch = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.asOfMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lostRecords = longToNumber(reader.uint64());
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

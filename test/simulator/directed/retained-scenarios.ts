@@ -1,0 +1,303 @@
+/** Removes nodes for a pause, and crashes others before those have resynced (docs/internals/replication.md, I60 to I64). */
+import { assert } from '../../../src/base/assert.js';
+import { fromLatin1, toLatin1 } from '../../../src/base/bytes.js';
+import { DcacheError } from '../../../src/base/errors.js';
+import { reportLoss } from '../../../src/cluster/loss/loss-report.js';
+import { type Group, inSyncMember } from '../../../src/cluster/map/cluster-map.js';
+import { atLeader } from '../administrator.js';
+import type { SimNode } from '../node.js';
+import type { Parameters } from '../scenario/parameters.js';
+import { calmEcc, ECC, withJournals } from './calm-parameters.js';
+import { A, B, C, type Director, FILLER, fillerKeys, lifeOf, type Scenario, setOf } from './director.js';
+
+const BEYOND_M = calmEcc({ loss: 'person' });
+/** The parity positions of group 0. A, B and C are at positions 0, 1 and 2. */
+const [P, Q] = [3, 4];
+
+function journaled(persist: 'always' | 'everysec'): Parameters {
+  return calmEcc({ ...withJournals(persist).ecc, loss: 'person' });
+}
+
+function groupOf(sim: Director): Group {
+  const [group] = sim.ecc.map.groups;
+  assert(group !== undefined, 'the groups exist');
+  return group;
+}
+
+function holder(sim: Director, position: number): SimNode {
+  const node = sim.world.nodes.find(({ host }) => host === groupOf(sim).holders[position]);
+  assert(node !== undefined, 'the position has a holder');
+  return node;
+}
+
+/** Returns the new version, or the error code. */
+async function set(sim: Director, key: string, value: string): Promise<number | string> {
+  const reply = await sim.ask(sim.primary(key), setOf(key, value));
+  return reply instanceof DcacheError ? reply.code : reply.type === 'set' ? reply.version : reply.type;
+}
+
+/** Returns the value, or the error code. */
+async function get(sim: Director, key: string): Promise<string | null> {
+  const reply = await sim.ask(sim.primary(key), { type: 'get', key: fromLatin1(key) });
+  if (reply instanceof DcacheError) return reply.code;
+  return reply.type === 'get' ? reply.value && toLatin1(reply.value) : reply.type;
+}
+
+async function fillAll(sim: Director): Promise<void> {
+  for (const key of [A, B, C]) {
+    await sim.fill(key);
+    await set(sim, key, 'old');
+  }
+}
+
+async function expectValues(
+  sim: Director,
+  claim: string,
+  values: readonly string[],
+  filled = [A, B, C],
+): Promise<void> {
+  sim.expect(claim, [await get(sim, A), await get(sim, B), await get(sim, C)], values);
+  for (const key of filled.flatMap(fillerKeys)) sim.expect(`${claim}: ${key}`, (await get(sim, key)) === FILLER);
+}
+
+/** Pauses the holders until they are removed, and returns the function that resumes them. */
+async function pauseOut(sim: Director, ...positions: readonly number[]): Promise<() => void> {
+  const nodes = positions.map((position) => holder(sim, position));
+  for (const life of nodes.map(lifeOf)) for (const thread of [life.controlThread, life.dataThread]) thread.pause();
+  const isOut = ({ host }: SimNode): boolean =>
+    sim.ecc.map.groups.every((group) => inSyncMember(group, host) === undefined);
+  await sim.until('paused nodes are removed', () => nodes.every(isOut));
+  await sim.pass(2 * ECC.timings.heartbeatMs);
+  return () => nodes.forEach((node) => lifeOf(node).resume());
+}
+
+function restartEmpty(sim: Director, position: number): void {
+  const node = holder(sim, position);
+  node.crash();
+  sim.ecc.folders.wipe(node.disk);
+  node.start();
+}
+
+/** Acts as the operator until no group is lost. */
+async function decide(sim: Director, choice: 'roll back' | 'accept'): Promise<void> {
+  await sim.pass(3_000);
+  await atLeader(sim.world, (control) => {
+    const losses = control.previewLosses().map(reportLoss);
+    return control.acceptLosses(
+      losses.map(({ group, epoch, copies }) => ({
+        group,
+        epoch,
+        rollBackTo: choice === 'accept' ? [] : copies.map(({ joinIndex }) => joinIndex),
+      })),
+    );
+  });
+}
+
+async function requireReplica(sim: Director): Promise<void> {
+  const entries = [['config:min-replicas-to-write', '1']] as const;
+  await atLeader(sim.world, async (control) => {
+    sim.expect('a change commits', await control.changeRegistry({ revision: 0, changeId: '0', entries }));
+  });
+  await sim.pass(200);
+}
+
+/** Deletes most keys of the partition, so that its segments are released. */
+async function churn(sim: Director, key: string): Promise<void> {
+  await Promise.all([1, 2, 3].flatMap(() => fillerKeys(key).map((each) => set(sim, each, FILLER))));
+}
+
+/** The partition of A is orphaned, and the others are not. */
+function rollBackAfter(
+  paused: readonly number[],
+  crashed: number,
+  cutsPower = false,
+): (sim: Director) => Promise<void> {
+  return async (sim) => {
+    await fillAll(sim);
+    await sim.exec(`set ${A}brief old px 2000`);
+    const resume = await pauseOut(sim, ...paused);
+    for (const key of [A, A, B, C]) await set(sim, key, 'new');
+    const lostVersion = await set(sim, A, 'new');
+    restartEmpty(sim, crashed);
+    resume();
+    await sim.pass(3_000);
+    sim.expect('I62: nothing rolls back by itself', await get(sim, A), 'DATA_LOSS');
+    await decide(sim, 'roll back');
+    if (cutsPower) {
+      sim.ecc.powerCuts.cutPowerOf(sim.world.nodes);
+      sim.startAll();
+    }
+    await sim.untilHealthy();
+    await expectValues(sim, 'I62: only the orphan rolls back', ['old', 'new', 'new']);
+    sim.expect('I2: a key that has expired meanwhile stays expired', await get(sim, `${A}brief`), null);
+    sim.expect('I63: no version is reused', Number(await set(sim, A, 'newer')) > Number(lostVersion));
+  };
+}
+
+function salvageAfter(paused: readonly number[], ...crashed: readonly number[]): Scenario {
+  return [
+    BEYOND_M,
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseOut(sim, ...paused);
+      for (const key of [A, B, C]) await set(sim, key, 'new');
+      for (const position of crashed) restartEmpty(sim, position);
+      // Otherwise a node that lacks no segment may be in sync before the crash is noticed.
+      await sim.pass(2_000);
+      resume();
+      await sim.until('I61: the group needs no operator', () => groupOf(sim).inSync.length === 5);
+      await decide(sim, 'accept');
+      await expectValues(sim, 'I61: a salvage loses nothing', ['new', 'new', 'new']);
+      sim.expect('I61: no loss is declared', groupOf(sim).lossGeneration, 0);
+    },
+  ];
+}
+
+/** The home of the transaction is B, and A is rolled back to when it was prepared. */
+function preparedBy(how: 'exec' | 'stage'): Scenario {
+  return [
+    BEYOND_M,
+    async (sim) => {
+      await requireReplica(sim);
+      await fillAll(sim);
+      const outcome = sim.hold(['commit', 'query']);
+      sim.expect('the transaction is acknowledged', (await sim[how](`set ${B} new`, `set ${A} new`)) !== undefined);
+      const resume = await pauseOut(sim, P, Q);
+      await outcome.release();
+      await sim.pass(2_000);
+      await expectValues(sim, 'I64 b: a prepared transaction is finished', ['new', 'new', 'old']);
+      restartEmpty(sim, 0);
+      resume();
+      await decide(sim, 'roll back');
+      await sim.untilHealthy();
+      await expectValues(sim, 'I64 b: it survives a rollback', ['new', 'new', 'old']);
+    },
+  ];
+}
+
+export const RETAINED_SCENARIOS: Record<string, Scenario> = {
+  'an index survives with the segments of removed nodes': salvageAfter([0, 1], 2),
+  'an index survives with the parity of a removed node': salvageAfter([Q], 0, 1),
+  'only a removed data holder has a partition': [BEYOND_M, rollBackAfter([0, P], Q)],
+  'only removed parity holders have a partition': [BEYOND_M, rollBackAfter([P, Q], 0)],
+  'the power fails just after a rollback': [journaled('always'), rollBackAfter([P, Q], 0, true)],
+  'a partition with lagging journals rolls back': [journaled('everysec'), rollBackAfter([0, P], Q)],
+  'a rollback brings an intent back': preparedBy('exec'),
+  'a rollback brings a staged batch back': preparedBy('stage'),
+
+  'the operator declines a rollback': [
+    BEYOND_M,
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseOut(sim, 0, P);
+      restartEmpty(sim, Q);
+      resume();
+      await decide(sim, 'accept');
+      await sim.untilHealthy();
+      sim.expect('I62: no stale value returns', await get(sim, A), null);
+    },
+  ],
+
+  'a salvage fails after an earlier loss': [
+    BEYOND_M,
+    async (sim) => {
+      for (const position of [0, P, Q]) restartEmpty(sim, position);
+      await decide(sim, 'accept');
+      await sim.untilHealthy();
+      await fillAll(sim);
+      const resume = await pauseOut(sim, 0, 1);
+      restartEmpty(sim, 2);
+      await sim.pass(2_000);
+      resume();
+      await sim.until('the salvage begins', () => groupOf(sim).isSalvaging === true, 0.1);
+      for (const position of [0, 1]) restartEmpty(sim, position);
+      await sim.pass(7_000);
+      sim.expect('I61 b: writes are refused', await set(sim, A, 'new'), 'NOT_ENOUGH_NODES');
+      sim.expect('I61 c: no key is missing before a declaration', (await get(sim, `${A}filler0`)) !== null);
+      await decide(sim, 'accept');
+    },
+  ],
+
+  'the primary of an orphan returns': [
+    BEYOND_M,
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseOut(sim, P, Q);
+      await set(sim, A, 'new');
+      sim.isolate(holder(sim, 0));
+      resume();
+      await sim.until('I62 a: a rollback is prepared', () =>
+        groupOf(sim).joining.some(({ orphans }) => orphans !== undefined),
+      );
+      await sim.pass(500);
+      sim.world.network.heal();
+      await sim.untilHealthy();
+      await expectValues(sim, 'I62 a: nothing rolls back', ['new', 'old', 'old']);
+    },
+  ],
+
+  'a primary crashes during the resync': [
+    calmEcc({ loss: 'person', recoveryRate: 4_000 }),
+    async (sim) => {
+      await fillAll(sim);
+      const resume = await pauseOut(sim, 0, P);
+      for (const key of [`${A}a`, `${A}b`]) await sim.fill(key);
+      await set(sim, A, 'new');
+      resume();
+      const replica = sim.plane(holder(sim, 0)).life.replicas.get(0);
+      await sim.until('the stream begins', () => replica?.isInSync === false && replica.state(0) !== undefined);
+      await sim.pass();
+      restartEmpty(sim, Q);
+      await decide(sim, 'roll back');
+      await sim.pass(200);
+      await expectValues(sim, 'I60: the state outlasts the start of a resync', ['old', 'old', 'old']);
+    },
+  ],
+
+  'a survivor has released segments that retained parity contains': [
+    BEYOND_M,
+    async (sim) => {
+      await set(sim, `${A}large`, FILLER.repeat(60));
+      await fillAll(sim);
+      const resume = await pauseOut(sim, P, Q);
+      await churn(sim, B);
+      await sim.pass(500);
+      restartEmpty(sim, 0);
+      resume();
+      await decide(sim, 'roll back');
+      await sim.untilHealthy();
+      await expectValues(sim, 'I62 a: the rest is kept', ['old', 'old', 'old'], [B, C]);
+      sim.expect('I62 a: a partly undecodable value is missing', await get(sim, `${A}large`), null);
+    },
+  ],
+
+  'writes are in flight when their group loses its redundancy': [
+    BEYOND_M,
+    async (sim) => {
+      await requireReplica(sim);
+      await fillAll(sim);
+      for (const key of [A, B]) sim.stallReplication(key);
+      const inFlight = set(sim, A, 'new');
+      const [resume] = await Promise.all([pauseOut(sim, P, Q), churn(sim, B)]);
+      sim.expect('I64 a: a logged write is not acknowledged', await inFlight, 'OUTCOME_UNKNOWN');
+      sim.expect('I64 a: a later write is refused', await set(sim, C, 'new'), 'NO_REPLICAS');
+      for (const how of ['exec', 'stage'] as const) {
+        sim.expect('I64 a: a transaction is refused', (await sim[how](`set ${C} new`, `set ${B} new`)) === undefined);
+        for (const keys of [[C], [B, C]])
+          sim.expect(
+            'I64 a: reads continue',
+            await sim[how](...keys.map((key) => `exists ${key}`)),
+            keys.map(() => 1),
+          );
+      }
+      await sim.pass(1_000);
+      restartEmpty(sim, 0);
+      resume();
+      await sim.until('the nodes learn', () => groupOf(sim).joining.length === 2);
+      sim.ecc.net.heal();
+      await decide(sim, 'roll back');
+      await sim.untilHealthy();
+      await expectValues(sim, 'I64: no acknowledged write is lost', ['old', 'old', 'old']);
+    },
+  ],
+};
