@@ -43,8 +43,8 @@ export class BatchReads {
     const { locks, partition } = this.deps;
     const grant = locks.table.grants.get(id);
     const read = { type: 'inspect', key } as const;
-    const nowMs = partition.clock.timeMs();
     if (grant === undefined || !this.mayRead || !locks.isFreeFor(grant, key)) return undefined;
+    const nowMs = partition.clock.timeMs();
     if (partition.decisions.segmentsNeeded(read).length > 0 || this.isOver(read, nowMs)) return undefined;
     const snapshot = this.lock(grant, key, { nowMs, mostBytes: 0, horizonMs });
     // Only the response to a message can wait for near caches (I41).
