@@ -240,14 +240,14 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
     calmEcc({ loss: 'person', recoveryRate: 4_000 }),
     async (sim) => {
       await fillAll(sim);
-      const resume = await pauseOut(sim, 0, P);
+      const resume = await pauseOut(sim, 0);
       for (const key of [`${A}a`, `${A}b`]) await sim.fill(key);
       await set(sim, A, 'new');
       resume();
       const replica = sim.plane(holder(sim, 0)).life.replicas.get(0);
       await sim.until('the stream begins', () => replica?.isInSync === false && replica.state(0) !== undefined);
       await sim.pass();
-      restartEmpty(sim, Q);
+      for (const position of [P, Q]) restartEmpty(sim, position);
       await decide(sim, 'roll back');
       await sim.pass(200);
       await expectValues(sim, 'I60: the state outlasts the start of a resync', ['old', 'old', 'old']);
@@ -264,6 +264,12 @@ export const RETAINED_SCENARIOS: Record<string, Scenario> = {
       await sim.pass(500);
       restartEmpty(sim, 0);
       resume();
+      await sim.pass(3_000);
+      await atLeader(sim.world, (control) => {
+        const [loss] = control.previewLosses().map(reportLoss);
+        sim.expect('I62 a: lost records are reported', (loss?.copies[0]?.lostRecords ?? 0) > 0);
+        return Promise.resolve();
+      });
       await decide(sim, 'roll back');
       await sim.untilHealthy();
       await expectValues(sim, 'I62 a: the rest is kept', ['old', 'old', 'old'], [B, C]);

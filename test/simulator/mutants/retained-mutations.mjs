@@ -13,7 +13,7 @@ export const RETAINED_MUTATIONS = [
   {
     name: 'salvage-without-retained-copies',
     breaks: 'I61: retained copies count towards k',
-    scenario: 'an index survives with the segments of removed nodes',
+    scenario: 'an index survives with the parity of a removed node',
     file: 'src/cluster/loss/retained-plan.ts',
     find: ' + retainersOf(group, observed).length',
     put: '',
