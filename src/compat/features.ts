@@ -97,6 +97,8 @@ export const FEATURE_VERSIONS = {
   retainedCopies: 10,
   /** Every primary follows `min-replicas-to-write`. */
   minReplicas: 10,
+  /** Requests wait until blocked clients have popped what was pushed for them (store/watch/reservations.ts). */
+  reservations: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -149,8 +149,9 @@ export interface ScriptEngine {
   /**
    * Runs a script. Nothing in the script makes it throw, except KeyNeeded.
    * @param keys Gets of the keys that the script has declared.
+   * @param waitedMs How long it has waited for reserved keys. If it is omitted, reservations are ignored.
    */
-  run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer;
+  run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptAnswer;
   /**
    * The fast path for a program of small commands on one collection. It needs no `begin`, and changes nothing.
    * Returns undefined for any other program.
@@ -166,7 +167,7 @@ export interface ScriptEngine {
     remote?: RemoteKeys,
   ): LongScript;
   /** @param script The program and its declared keys are the result of `splitStagedProgram`. */
-  openStaged(script: Script, keys: readonly Uint8Array[]): StagedProgram;
+  openStaged(script: Script, keys: readonly Uint8Array[], waitedMs?: number): StagedProgram;
   /** Stops the staged programs on this node that run a script of this kind, and returns whether there were any. */
   kill(kind: ScriptKind): boolean;
   /** Returns why the text is not a valid script, or undefined if it is. */

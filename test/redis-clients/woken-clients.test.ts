@@ -1,4 +1,4 @@
-/** Tests on real clusters that a push is answered only after the blocked clients that it wakes have been served. */
+/** Tests on real clusters that no client sees the state between a push and the pops of the clients that it wakes. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ProcessCluster } from '../support/process-cluster.js';
 import { type Decoded, lastReply, pipeline } from '../support/redis-replies.js';
@@ -49,6 +49,37 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     expect(await lastReply(producer, 'EXISTS a')).toBe(0);
     expect(await reply).toContain('job');
   });
+
+  test.each([
+    ['RPUSH a job; LLEN a; LPOP a', 'BLPOP a 0', [1, 0, null]],
+    ['LLEN a; RPUSH a job next; LRANGE a 0 -1', 'BLPOP a 0', [0, 2, ['next']]],
+    ['RPUSH a job; DEL a', 'BLPOP b a 0', [1, 0]],
+    ['RPUSH a job; EXISTS a b; LPOP b', 'BLMOVE a b LEFT LEFT 0', [1, 1, 'job']],
+    ['ZADD a 1 job; ZCARD a; ZPOPMIN a', 'BZPOPMIN a 0', [1, 0, []]],
+    ['SET a 1; DEL a; RPUSH a job; TYPE a', 'BLPOP a 0', ['OK', 1, 1, 'none']],
+    ["EVAL redis.call('RPUSH','a','job') 2 b a; EVAL return(redis.pcall('LPOP','a')) 2 b a", 'BLPOP a 0', [null, null]],
+    ['MULTI; RPUSH a job; LLEN a; EXEC; LLEN a', 'BLPOP a 0', ['OK', 'QUEUED', 'QUEUED', [1, 1], 0]],
+  ])('the pipeline %s leaves the element to %s', async (lines, pop, replies) => {
+    for (const id of cluster.founders) {
+      const { reply } = await block('n2', pop);
+      expect(await pipeline(await connect(id), lines.split('; '))).toEqual(replies);
+      expect(await reply).toContain('job');
+      await producer.ask('DEL', 'a');
+    }
+  });
+
+  test.each(['LLEN a', 'EXISTS a', 'EXISTS b a', 'DEL a', 'LREM a 0 job'])(
+    'a concurrent %s finds nothing, at any node',
+    async (line) => {
+      const { reply } = await block('n2', 'BLPOP a 0');
+      const state = { isPushed: false };
+      const observers = (await Promise.all(cluster.founders.map(connect))).map(async (socket) => {
+        while (!state.isPushed) expect(await lastReply(socket, line)).toBe(0);
+      });
+      await Promise.all([...observers, lastReply(producer, 'RPUSH a job').then(() => (state.isPushed = true))]);
+      expect(await reply).toContain('job');
+    },
+  );
 
   test.each(['c', 'a'])('an element has passed through two BLMOVE to %s', async (last) => {
     const moves = [await block('n2', 'BLMOVE a b LEFT LEFT 0'), await block('n3', `BLMOVE b ${last} LEFT LEFT 0`)];

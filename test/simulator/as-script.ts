@@ -13,14 +13,17 @@ import type { KeyWatch } from '../../src/store/watch/key-watch.js';
 import type { Rephrased } from './rephrase.js';
 
 /** Of all simulated nodes: they run one at a time, and it keeps nothing for the next script. */
-const SHARED: ScriptEngine = new NodeScripts(NULL_LOGGER).engine;
+const SHARED = new NodeScripts(NULL_LOGGER).engine;
+// It writes the forms of the first cluster version, which all simulated clusters can store.
+Object.defineProperty(SHARED, 'features', { value: { ...SHARED.features, reservations: true } });
 
-/** Long scripts have to hear of the keys of their own node. */
+/** Programs need the watchers of their own node. */
 export function scriptsOf(watch: KeyWatch): ScriptEngine {
+  const shared = (): ScriptEngine => Object.assign(SHARED, { watch });
   return {
     begin: (...all) => SHARED.begin(...all),
-    run: (script, keys) => SHARED.run(script, keys),
-    runLone: (...all) => SHARED.runLone(...all),
+    run: (...all) => shared().run(...all),
+    runLone: (...all) => shared().runLone(...all),
     kill: () => false,
     faultOf: (text) => SHARED.faultOf(text),
     changes: () => SHARED.changes(),

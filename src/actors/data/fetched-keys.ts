@@ -152,6 +152,7 @@ export class FetchedKeys {
   private awaited: Set<string> | undefined;
   /** Whether a run was answered that no client is blocked on a key that had not been fetched. */
   private hasGuessedTakers = false;
+  private hasReserved = false;
 
   get size(): number {
     return this.keys.size;
@@ -199,6 +200,10 @@ export class FetchedKeys {
     return known?.snapshot.takers ?? Number(this.awaited?.has(toLatin1(key)) === true);
   }
 
+  reservedMs(key: Uint8Array): number | undefined {
+    return this.hasReserved ? this.keys.get(toLatin1(key))?.snapshot.reservedMs : undefined;
+  }
+
   onAwaited(key: Uint8Array): void {
     (this.awaited ??= new Set()).add(toLatin1(key));
     if (this.hasGuessedTakers) this.areGuessesRight = false;
@@ -206,6 +211,7 @@ export class FetchedKeys {
 
   onFound(key: Uint8Array, snapshot: KeySnapshot): void {
     this.keys.set(toLatin1(key), new FetchedKey(key, snapshot));
+    this.hasReserved ||= snapshot.reservedMs !== undefined;
     this.areGuessesRight = false;
   }
 

@@ -24,6 +24,8 @@ export interface KeySnapshot {
   readonly fieldCount: number;
   /** The number of clients that are blocked on the key. */
   readonly takers: number;
+  /** The age of its reservation for them, if it has one. From cluster version 10 on. */
+  readonly reservedMs?: number | undefined;
   /** The value or all fields if `isWhole`, and otherwise some fields. */
   readonly content: Uint8Array;
   readonly isWhole: boolean;
@@ -52,13 +54,14 @@ export interface SnapshotTerms {
   /** A key with a shorter TTL is included whatever `mostBytes` is, unless it is large (I54 c). */
   readonly horizonMs?: number | undefined;
   readonly takers: number;
+  readonly reservedMs?: number | undefined;
 }
 
 /** Returns undefined for a missing key. */
 export function snapshotOf(
   decisions: SnapshotReader,
   key: Uint8Array,
-  { nowMs, mostBytes, horizonMs = 0, takers }: SnapshotTerms,
+  { nowMs, mostBytes, horizonMs = 0, takers, reservedMs }: SnapshotTerms,
 ): KeySnapshot | undefined {
   const found = decisions.read({ type: 'inspect', key, opens: true }, nowMs);
   if (found.type !== 'inspect' || !found.found) return undefined;
@@ -71,7 +74,7 @@ export function snapshotOf(
   const value = whole?.type === 'get' ? whole.value : null;
   const hasTree = !isSmall && mostBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
   const content = value ?? (hasTree ? encodeFields(endPagesOf(reader)) : EMPTY_BYTES);
-  return { version, expiresAtMs, valueBytes, of, fieldCount, takers, content, isWhole: value !== null };
+  return { version, expiresAtMs, valueBytes, of, fieldCount, takers, reservedMs, content, isWhole: value !== null };
 }
 
 /** The fast path of `snapshotOf` for a small string that has not expired. */
@@ -113,28 +116,36 @@ function endPagesOf(reader: FieldReader): readonly Field[] {
 
 /** Stands for a missing key on which clients are blocked. From cluster version 10 on. */
 const AWAITED_KIND = 255;
+/** The flags of a snapshot. */
+const WHOLE = 1;
+const RESERVED = 2;
 
 export function writeSnapshot(writer: ByteWriter, snapshot: KeySnapshot | undefined, isAwaited = false): void {
   if (snapshot === undefined) return void writer.uint8(isAwaited ? AWAITED_KIND : 0);
-  const { version, expiresAtMs, valueBytes, of, fieldCount, takers, content, isWhole } = snapshot;
+  const { version, expiresAtMs, valueBytes, of, fieldCount, takers, reservedMs, content, isWhole } = snapshot;
   writer.uint8(of === undefined ? 1 : 2 + collectionNumber(of)).varint(version);
   writer.varint(expiresAtMs === null ? 0 : expiresAtMs + 1).varint(valueBytes);
-  writer.varint(fieldCount).varint(takers).lengthAndBytes(content).uint8(Number(isWhole));
+  writer.varint(fieldCount).varint(takers).lengthAndBytes(content);
+  writer.uint8((isWhole ? WHOLE : 0) | (reservedMs === undefined ? 0 : RESERVED));
+  if (reservedMs !== undefined) writer.varint(Math.ceil(reservedMs));
 }
 
 export function readSnapshot(reader: ByteReader, onAwaited?: () => void): KeySnapshot | undefined {
   const kind = reader.uint8();
   if (kind === AWAITED_KIND) return void onAwaited?.();
   if (kind === 0) return undefined;
-  const [version, end] = [reader.varint(), reader.varint()];
+  const [version, end, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
+  const [fieldCount, takers] = [reader.varint(), reader.varint()];
+  const [content, flags] = [reader.lengthAndBytes(), reader.uint8()];
   return {
     version,
     expiresAtMs: end === 0 ? null : end - 1,
-    valueBytes: reader.varint(),
+    valueBytes,
     of: kind === 1 ? undefined : collectionOf(kind - 2),
-    fieldCount: reader.varint(),
-    takers: reader.varint(),
-    content: reader.lengthAndBytes(),
-    isWhole: reader.uint8() === 1,
+    fieldCount,
+    takers,
+    reservedMs: (flags & RESERVED) === 0 ? undefined : reader.varint(),
+    content,
+    isWhole: (flags & WHOLE) !== 0,
   };
 }

@@ -64,6 +64,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   askedOf: NodeId | '' = '';
   /** A script's keys as text, in raft mode, where a waiting script is examined in every event-loop iteration. */
   keyNames: readonly string[] | undefined;
+  /** When it first met a key that is reserved for blocked clients (I56), on the scheduler's clock. */
+  deferredAtMs: number | undefined;
 
   // The partition's, in ecc mode, from when it is decided.
   decided: KvReply | undefined;

@@ -15,13 +15,17 @@ import type { ReadKey } from '../../store/overlay/transaction-overlay.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import type { Caller, KeyEvent, KeyRequest, KvReply, KvRequest } from '../../store/requests.js';
 import { isLongScript, KeyNeeded, type ScriptEngine } from '../../store/scripts.js';
+import { KeyReserved } from '../../store/watch/reservations.js';
 import type { LongScripts } from '../data/long-scripts.js';
+import type { ReservationWaits } from '../data/reservation-waits.js';
 import { type PendingScript, scriptReply, type UnloggedScripts } from './unlogged-scripts.js';
 
 export interface ScriptPathDeps {
   readonly engine: ScriptEngine;
   readonly long: LongScripts;
   readonly unlogged: UnloggedScripts;
+  readonly reservations: ReservationWaits;
+  waitedMs(pending: PendingScript): number;
   /** Returns the index of the next entry to be applied. */
   nextIndex(): number;
   /** Returns a reader with a fixed time, so that no field expires in the middle of a script. */
@@ -79,7 +83,9 @@ export class ScriptPath {
   add(pending: PendingScript): void {
     // A long script's result is valid for one iteration only, so it cannot wait for a confirmation afterwards.
     if (isLongScript(pending.request) && this.deps.unlogged.maybeConfirm(pending)) return;
-    this.waiting.push(pending);
+    // Behind new pushes, a script that has waited for blocked clients would have to wait again.
+    if (pending.deferredAtMs === undefined) this.waiting.push(pending);
+    else this.waiting.unshift(pending);
   }
 
   /** Takes back all scripts that are not in flight. */
@@ -135,14 +141,15 @@ export class ScriptPath {
     return true;
   }
 
-  /** Returns undefined if the script has to wait for a lock. */
+  /** Returns undefined if the script has to wait for a lock or a reservation. */
   private unlessLocked<Result>(pending: PendingScript, run: () => Result): Result | undefined {
     try {
       return run();
     } catch (error) {
       if (!(error instanceof KeyNeeded)) throw error;
       this.waiting = this.waiting.filter((each) => each !== pending);
-      this.deps.onLocked(pending);
+      if (error instanceof KeyReserved) this.deps.reservations.park(pending, error.key);
+      else this.deps.onLocked(pending);
       return undefined;
     }
   }
@@ -210,7 +217,9 @@ export class ScriptPath {
     let isWriteFree = true;
     let changes: readonly KeyRequest[] | undefined;
     for (const [place, pending] of scripts.entries()) {
-      const answer = this.unlessLocked(pending, () => engine.run(pending.request.script, pending.request.requests));
+      const answer = this.unlessLocked(pending, () =>
+        engine.run(pending.request.script, pending.request.requests, this.deps.waitedMs(pending)),
+      );
       if (answer === undefined) return this.runTogether({ keys, scripts: scripts.toSpliced(place, 1) }, wallMs);
       const reply = scriptReply(answer.encodedReply);
       if (answer.isStopped) {

@@ -15,13 +15,16 @@ import { planBatch, type StepSizes } from '../../store/staged/plan-batch.js';
 import { splitStagedProgram } from '../../store/staged/staged-program.js';
 import type { KvStore } from '../../store/store.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { KeyReserved } from '../../store/watch/reservations.js';
 import { type KeySnapshot, snapshotOf, type SnapshotReader } from '../data/key-snapshots.js';
 import type { PendingRequest } from '../data/pending-request.js';
+import { waitedMsOf } from '../data/reservation-waits.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import { Conflict, copyHorizonMs, inSlices, type KeySource } from '../staged/key-source.js';
 import { runStaged, withKeyOverhead } from '../staged/run-staged.js';
 import type { LeaderLocks, LockHolder } from './leader-locks.js';
 import { LockWaiters } from './lock-waiters.js';
+import type { ReservedKeys } from './reserved-keys.js';
 import { type PendingScript, scriptReply } from './unlogged-scripts.js';
 import type { EntryOutcome, WritePath } from './write-path.js';
 
@@ -35,6 +38,7 @@ export interface StagedPathDeps {
   readonly engine: ScriptEngine | undefined;
   readonly store: KvStore;
   readonly locks: LeaderLocks;
+  readonly reserved: ReservedKeys;
   readonly writes: WritePath;
   readonly scheduler: Scheduler;
   readonly sizes: StepSizes;
@@ -122,11 +126,16 @@ export class StagedPath {
   private async complete(running: Running): Promise<void> {
     const { scheduler, locks, logger } = this.deps;
     const { pending, holder } = running;
+    let reservedKey: Uint8Array | undefined;
     for (let failedMs: number | undefined; this.isWanted(running);) {
       const startMs = scheduler.nowMs();
       try {
         pending.done(scriptReply(await this.attempt(running, copyHorizonMs(failedMs))));
       } catch (error) {
+        if (error instanceof KeyReserved) {
+          reservedKey = error.key;
+          break;
+        }
         const failure = error instanceof Conflict ? undefined : asDcacheError(error);
         if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a staged batch failed');
         if (failure !== undefined) pending.failed(failure);
@@ -139,7 +148,8 @@ export class StagedPath {
     locks.release(holder);
     this.releaseWaiters();
     scheduler.soon(() => {
-      if (!pending.settled) this.deps.route(pending);
+      if (reservedKey !== undefined) this.deps.reserved.waits.park(pending, reservedKey);
+      else if (!pending.settled) this.deps.route(pending);
       this.onProgress();
     });
   }
@@ -174,6 +184,7 @@ export class StagedPath {
       seed,
       wallMs,
       horizonMs,
+      waitedMs: waitedMsOf(pending, this.deps.scheduler),
     });
     const { encodedReply, isStopped, events = [] } = outcome;
     if (isStopped) return encodedReply;
@@ -227,13 +238,15 @@ export class StagedPath {
       const write: BatchWrite = batch.isResolved
         ? { type: 'step', batch: id }
         : { type: 'resolve', batch: id, commits: false };
+      const keys = piece && decodePiece(piece).keys;
+      for (const key of keys ?? []) deps.reserved.maybeAnnounce(key);
       const outcome = await this.log([write, ...repacks]);
       if (typeof outcome === 'string') await this.sleep(RETRY_MS);
       else if (outcome?.type === 'rejected')
         deps.logger.error({ reason: outcome.message }, 'a key of a staged batch was dropped');
       else if (piece !== undefined) deps.metrics.counter('stagedEntries', { phase: 'apply' }).add();
       // Pieces are not compressed, because their dictionary could be dropped before they are applied.
-      repacks = piece === undefined || deps.term() !== term ? [] : deps.repack(decodePiece(piece).keys);
+      repacks = keys === undefined || deps.term() !== term ? [] : deps.repack(keys);
     }
     if (repacks.length > 0) void this.log(repacks);
     this.applying.delete(id);
@@ -249,7 +262,13 @@ export class StagedPath {
     };
     const nowMs = this.deps.readTimeMs();
     const describe = (key: Uint8Array): KeySnapshot | null =>
-      snapshotOf(reader, key, { nowMs, mostBytes: 0, horizonMs, takers: watch?.takersOf(key) ?? 0 }) ?? null;
+      snapshotOf(reader, key, {
+        nowMs,
+        mostBytes: 0,
+        horizonMs,
+        takers: watch?.takersOf(key) ?? 0,
+        reservedMs: watch?.reservedMs(key),
+      }) ?? null;
     return {
       areTogether: () => true,
       skewOf: () => 0,

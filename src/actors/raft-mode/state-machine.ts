@@ -31,6 +31,8 @@ const DELETES_A_TURN = 256;
 
 export class StateMachine {
   readonly store: KvStore;
+  /** Is told each borrowed key that an entry announces (reserved-keys.ts). */
+  onAwaitedKey: (key: Uint8Array) => void = () => undefined;
   /**
    * All entries up to this index are in the store. It advances by one per entry, or jumps to the index of a snapshot.
    */
@@ -117,7 +119,8 @@ export class StateMachine {
 
   private decideWrites({ index, data }: Entry): Begun {
     const { store } = this;
-    const { timeMs, clockOffsetMs = 0, memoryRules, readMarks, writes } = decodeWriteBatch(data);
+    const { timeMs, clockOffsetMs = 0, memoryRules, readMarks, awaitedKeys, writes } = decodeWriteBatch(data);
+    awaitedKeys?.forEach(this.onAwaitedKey);
     if (memoryRules !== undefined) store.setMemoryRules(memoryRules);
     store.applyReadMarks(readMarks);
     store.clockOffsetMs = clockOffsetMs;

@@ -18,6 +18,7 @@ export interface UnloggedScriptsDeps {
   /** Returns a reader with a fixed time, so that no field expires in the middle of a script. */
   readonly beginReads: () => ReadKey;
   readonly store: KvStore;
+  mayBeReserved(key: Uint8Array): boolean;
   appliedIndex(): number;
   /** Returns the log time as this node's clock estimates it. */
   readTimeMs(): number;
@@ -112,7 +113,7 @@ export class UnloggedScripts {
     return this.changeNothing(basis.requests) ? reply : undefined;
   }
 
-  /** A script that meets a locked key waits for it on the leader. */
+  /** A script that meets a locked or reserved key waits for it on the leader. */
   private tryReadOnly(request: ScriptedTransaction): KvReply | undefined {
     try {
       return this.runReadOnly(request);
@@ -131,20 +132,29 @@ export class UnloggedScripts {
     const wallMs = timeMs - store.clockOffsetMs;
     const lone = engine.runLone(request, this.readApplied, wallMs);
     if (lone !== undefined && lone.write === undefined) return scriptReply(lone.encodedReply);
-    engine.begin(beginReads(), wallMs, undefined, store.memoryRules.knowsCollections === true);
+    engine.begin(
+      unlessLocked(beginReads(), this.locks),
+      wallMs,
+      undefined,
+      store.memoryRules.knowsCollections === true,
+    );
     const { encodedReply, isStopped } = engine.run(request.script, request.requests);
     return isStopped || engine.changes().length === 0 ? scriptReply(encodedReply) : undefined;
   }
 
+  private readonly locks = {
+    isLocked: (key: Uint8Array): boolean => this.deps.store.batches.isLocked(key) || this.deps.mayBeReserved(key),
+  };
+
   /** It is one function for the life of the store, because the engine caches rank indexes by reader. */
   private readonly readApplied: ReadKey = unlessLocked(
     (request) => this.deps.store.read(request, this.deps.store.timeMs),
-    { isLocked: (key) => this.deps.store.batches.isLocked(key) },
+    this.locks,
   );
 
   private holds({ key, version, expiresAtMs }: SeenKey): boolean {
     if (this.deps.store.batches.isLocked(key)) return false;
-    const now = this.readApplied({ type: 'inspect', key });
+    const now = this.deps.store.read({ type: 'inspect', key }, this.deps.store.timeMs);
     if (now.type !== 'inspect') return false;
     return now.found ? now.version === version && now.expiresAtMs === expiresAtMs : version === 0;
   }

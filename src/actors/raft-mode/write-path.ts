@@ -133,6 +133,10 @@ export class WritePath {
     else this.queue.push(write);
   }
 
+  removeQueued(isRemoved: (write: PendingWrite) => boolean): void {
+    this.queue = this.queue.filter((write) => !isRemoved(write));
+  }
+
   /** Whether a proposal of this term has not been applied yet. */
   get isInProgress(): boolean {
     if (this.proposed.size > 0) return true;

@@ -31,11 +31,13 @@ export interface StagedRunDeps {
   readonly wallMs: () => number;
   /** See `copyHorizonMs`. */
   readonly horizonMs: number;
+  /** See `ScriptEngine.run`. */
+  readonly waitedMs?: number;
 }
 
 export interface StagedOutcome extends StagedResult, Pick<BatchEffects, 'stored'> {}
 
-/** Rejects with a Conflict or a DcacheError, and has then had no effect. */
+/** Rejects with a Conflict, KeyReserved or a DcacheError, and has then had no effect. */
 export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
   const { source, declared, horizonMs } = deps;
   const keys = new StagedKeys(source);
@@ -45,7 +47,7 @@ export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
   );
   await keys.fetch();
   const nowMs = deps.wallMs();
-  const program = deps.engine.openStaged(deps.script, declared);
+  const program = deps.engine.openStaged(deps.script, declared, deps.waitedMs);
   try {
     for (let allowance = 0; ; await source.pause()) {
       const waits = { left: allowance };
@@ -89,6 +91,7 @@ async function runOnce(
     skewOf: (key) => source.skewOf(key),
     // Clients may be blocked on a missing key. Asking its wait queue afterwards costs less than another run.
     takersOf: (key) => keys.find(toLatin1(key))?.snapshot.takers ?? 1,
+    reservedMs: (key) => keys.find(toLatin1(key))?.snapshot.reservedMs,
     prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
   };
   keys.isRunInvalid = false;

@@ -66,7 +66,9 @@ export class KeySignals {
     const answer: KeyResponder['answer'] = (question) => {
       switch (question.type) {
         case 'turn':
-          return keeper.untilTurn(question.ticket).then((isTurn) => ({ numbers: [Number(isTurn)], names: [] }));
+          return keeper
+            .untilTurn(question.ticket)
+            .then((turn) => ({ numbers: [Number(turn !== 'left'), Number(turn === 'present')], names: [] }));
         case 'leave':
           keeper.leave(question.number);
           return NOTHING;

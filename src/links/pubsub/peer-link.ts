@@ -5,7 +5,7 @@
  * unknown who received the messages in flight.
  */
 import { RpcChannel, type RpcCall } from '../../net/rpc-channel.js';
-import type { WaitQueueOwner, Ticket } from '../../service/waiting/wait-queues.js';
+import type { Ticket, Turn, WaitQueueOwner } from '../../service/waiting/wait-queues.js';
 import { type LinkTimings, Link, type LinkProtocol, type LinkEnd } from '../../net/link.js';
 import { type Frame, LinkFault, unexpectedFrame } from '../../net/frame.js';
 import { clientIntroduction, type ClientIdentity } from '../../net/handshake.js';
@@ -78,8 +78,9 @@ export class PeerLink implements LinkProtocol, WaitQueueOwner {
     });
   }
 
-  async untilTurn(ticket: Ticket): Promise<boolean> {
-    return (await this.ask({ type: 'turn', ticket }))?.numbers[0] === 1;
+  async untilTurn(ticket: Ticket): Promise<Turn> {
+    const [isWoken, isPresent] = (await this.ask({ type: 'turn', ticket }))?.numbers ?? [];
+    return isWoken !== 1 ? 'left' : isPresent === 1 ? 'present' : 'unknown';
   }
 
   leave(number: number): void {

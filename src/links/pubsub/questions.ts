@@ -24,7 +24,7 @@ export type Question =
   | { readonly type: 'names'; readonly subject: Subject }
   /** Answered once the node at `address`, which has subscribers, receives what is published at the receiver. */
   | { readonly type: 'hear'; readonly address: string }
-  /** Waits as with a WaitQueueOwner. The reply is 1 when the client is woken, or 0 when it has left the queue. */
+  /** Waits as with a WaitQueueOwner. The reply is whether the client is woken and, optionally, whether the key exists. */
   | { readonly type: 'turn'; readonly ticket: Ticket }
   /** Leaves the queue. `number` is that of a ticket. */
   | { readonly type: 'leave'; readonly number: number }
@@ -71,6 +71,8 @@ const TYPES = [
   'changed',
 ] as const;
 const SUBJECTS = ['channel', 'pattern', 'shard'] as const;
+/** The index shares a byte with `isBack`, which is its lowest bit. */
+const RESERVES = [undefined, 'pop', 'move'] as const;
 
 export const PUBSUB_LIMITS: LinkLimits = {
   // A frame holds one message plus whatever was batched before it.
@@ -150,8 +152,11 @@ function writeQuestion(writer: ByteWriter, question: Question): ByteWriter {
     case 'hear':
       return writer.lengthAndBytes(Buffer.from(question.address));
     case 'turn': {
-      const { id, sinceMs, isBack, kind, key } = question.ticket;
-      writer.varint(id).varint(sinceMs).uint8(Number(isBack));
+      const { id, sinceMs, isBack, reserves, kind, key } = question.ticket;
+      writer
+        .varint(id)
+        .varint(sinceMs)
+        .uint8(Number(isBack) | (RESERVES.indexOf(reserves) << 1));
       return writer.lengthAndBytes(Buffer.from(kind)).lengthAndBytes(key);
     }
     case 'notify':
@@ -187,8 +192,9 @@ function readQuestion(reader: ByteReader): Question {
     case 'hear':
       return { type, address: textIn(reader) };
     case 'turn': {
-      const [id, sinceMs, isBack] = [reader.varint(), reader.varint(), reader.uint8() === 1];
-      return { type, ticket: { id, sinceMs, isBack, kind: textIn(reader), key: reader.lengthAndBytes() } };
+      const [id, sinceMs, flags] = [reader.varint(), reader.varint(), reader.uint8()];
+      const [isBack, reserves] = [(flags & 1) === 1, RESERVES[flags >> 1]];
+      return { type, ticket: { id, sinceMs, isBack, reserves, kind: textIn(reader), key: reader.lengthAndBytes() } };
     }
     case 'notify':
     case 'notifies':

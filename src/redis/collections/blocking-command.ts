@@ -1,8 +1,10 @@
 /** Implements blocking commands, which wait until a key has data. In scripts and transactions they do not block. */
 import { toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
+import type { Ticket } from '../../service/waiting/wait-queues.js';
 import type { Finding } from '../../service/waiting/waits.js';
 import { isStorableKey } from '../../store/request-checks.js';
+import { probeOf } from '../../store/watch/reservations.js';
 import { canBeAtomic } from '../exec/atomicity.js';
 import {
   type Command,
@@ -23,7 +25,7 @@ import { HUNG_UP, type RedisClient } from '../server/redis-client.js';
 
 export interface BlockingRow extends CommandRow {
   readonly handler: Handler;
-  /** Returns the keys that the command waits on. */
+  /** Returns the source of a command that moves an element. Other commands wait on all their keys. */
   readonly waitsFor?: (args: readonly Buffer[]) => readonly Buffer[];
   /** Returns the arguments of the same command for just one of its keys. */
   readonly withOne: (args: readonly Buffer[], key: Buffer) => readonly Buffer[];
@@ -75,13 +77,14 @@ export function blockingCommand(group: CommandGroup, row: BlockingRow): Command 
         const reply = await tryAll(false);
         return reply === undefined || isWrongType(reply) ? runHandler(client, command, withOne(args, key)) : reply;
       };
-      return takeOrWait(client, keys, { waitMs, group, kind: group, attempt, take });
+      const reserves = client.node.service.features.reservations ? (waitsFor ? 'move' : 'pop') : undefined;
+      return takeOrWait(client, keys, { waitMs, group, kind: group, reserves, attempt, take });
     },
   });
   return command;
 }
 
-interface Waiting {
+interface Waiting extends Pick<Ticket, 'reserves'> {
   readonly waitMs: number;
   /** The command group, which is also the type of the keys that can unblock the command. */
   readonly group: CommandGroup;
@@ -121,12 +124,13 @@ async function waitInLine(
   sinceMs: number,
 ): Promise<Reply> {
   const { pubSub, service } = client.node;
-  const { waitMs, kind = '' } = waiting;
+  const { waitMs, kind = '', reserves } = waiting;
   const wait = pubSub.waits.begin({
     keys,
     kind,
     sinceMs,
-    take: (key) => takeIfThere(client, Buffer.from(key), waiting),
+    reserves,
+    take: (key, isPresent) => (isPresent && reserves ? takeAtOnce : takeIfThere)(client, Buffer.from(key), waiting),
   });
   const timer = waitMs > MOST_MS ? undefined : setTimeout(() => wait.stop(TIME_IS_OVER), waitMs);
   const forgetUsers = service.access.listen(() => {
@@ -146,6 +150,12 @@ async function waitInLine(
   return reply;
 }
 
+/** Pops from a key that has just been written, possibly with another type. */
+async function takeAtOnce(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
+  const found = await findingOf(waiting.take(key), waiting);
+  return typeof found === 'object' && isWrongType(found.result) ? takeIfThere(client, key, waiting) : found;
+}
+
 /**
  * Inspects the key before popping. The inspection changes nothing, so nothing can have been popped if the key's primary
  * dies during it. A key of another type counts as empty.
@@ -153,13 +163,23 @@ async function waitInLine(
 async function takeIfThere(client: RedisClient, key: Buffer, waiting: Waiting): Promise<Finding<Reply>> {
   const { group, needsKeys, take } = waiting;
   try {
-    const found = await client.requests.execute({ type: 'inspect', key });
-    if (needsKeys !== true && (found.type !== 'inspect' || found.of !== group)) return 'nothing';
+    if (!(await hasType(client, key, group)) && needsKeys !== true) return 'nothing';
   } catch (error) {
     return findingAfter(error, false);
   }
   // The look may have lasted a take-over.
   return client.wait?.isEnding === true ? 'unsure' : findingOf(take(key), waiting);
+}
+
+async function hasType({ requests, node }: RedisClient, key: Buffer, group: CommandGroup): Promise<boolean> {
+  const mayBeReserved = node.service.features.reservations && (group === 'list' || group === 'zset');
+  try {
+    const found = await requests.execute(mayBeReserved ? probeOf(key, group) : { type: 'inspect', key });
+    return found.type === 'get' ? found.value !== null : found.type === 'inspect' && found.of === group;
+  } catch (error) {
+    if (error instanceof DcacheError && error.code === 'WRONG_TYPE') return false;
+    throw error;
+  }
 }
 
 function findingOf(attempt: Promise<Reply>, { kind }: Waiting): Promise<Finding<Reply>> {

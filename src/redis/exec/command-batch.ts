@@ -116,6 +116,9 @@ class CallBatch implements Batch {
   private words = 0;
   private scripts = 0;
   private rewrites = 0;
+  private hasData = false;
+  /** Whether a call may have to wait for blocked clients (I56), and with it the data that a later push refers to. */
+  private mayMeetReservation = false;
   /** The commands, as long as all are direct. */
   private direct: QueuedCommand[] | undefined = [];
 
@@ -127,17 +130,20 @@ class CallBatch implements Batch {
 
   get mayBeOvertaken(): boolean {
     if (this.bytes > SMALL_WRITE_BYTES || (this.rewrites > 0 && this.all.length > 1)) return true;
+    if (this.hasData && this.mayMeetReservation) return true;
     return this.direct === undefined && this.requests.isOneLog;
   }
 
   /** Returns false if the batch is full. */
   add(waiting: Waiting): boolean {
-    const { bytes, words, digest, direct } = waiting.call;
+    const { bytes, words, digest, direct, kind } = waiting.call;
     const { length } = this.all;
     const isFull = length === MOST_CALLS || this.scripts === MOST_SCRIPTS;
     if (isFull || (length > 0 && (this.bytes + bytes > MOST_BYTES || this.words + words > MOST_WORDS))) return false;
     this.bytes += bytes;
     this.words += words;
+    this.hasData ||= kind === 'data';
+    this.mayMeetReservation ||= direct === undefined && (kind === 'pop' || kind === 'read');
     if (digest !== undefined) this.scripts++;
     if (direct !== undefined && REWRITING_COMMANDS.has(direct.command.name)) this.rewrites++;
     if (direct === undefined) this.direct = undefined;

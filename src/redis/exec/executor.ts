@@ -74,6 +74,8 @@ export interface ExecutorDeps {
   /** Collects keyspace events. Undefined if there are no subscribers. */
   readonly events: KeyEvent[] | undefined;
   readonly onWrite: OnWrite;
+  /** Called after each access to a key. It may throw to abort the program. */
+  readonly onKeyUsed: (command: Command, key: Uint8Array) => void;
   readonly meter: Meter;
 }
 
@@ -185,6 +187,7 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
   ask<Type extends KeyRequest['type']>(request: RequestOfType<Type>): AnswerTo<Type> {
     this.requireUsable(request.key);
     const reply = this.overlay.execute(request);
+    if (this.command !== undefined) this.deps.onKeyUsed(this.command, request.key);
     this.deps.meter.onBytes(handledBytes(this.overlay, request, reply), fieldsHandled(this.overlay, request, reply));
     if (reply.type === 'rejected') throw new DcacheError(reply.code, reply.message);
     if (this.command?.isDirect === true && this.events !== undefined) {
@@ -200,7 +203,9 @@ export class Executor implements CommandContext, Keyspace, KeyListener {
 
   open<Open extends OpenCollection>(key: Uint8Array, of: Collection, decode: (fields: CollectionFields) => Open): Open {
     this.requireUsable(key);
-    return this.overlay.open(key, of, decode);
+    const opened = this.overlay.open(key, of, decode);
+    if (this.command !== undefined) this.deps.onKeyUsed(this.command, key);
+    return opened;
   }
 
   private begin(words: readonly Buffer[]): Reply | Paced<Reply> {

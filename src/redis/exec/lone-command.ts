@@ -26,7 +26,7 @@ import {
   type WatchedKey,
 } from '../scripts/program.js';
 import { encodeBatch, encodeBatchResults } from '../scripts/program-batch.js';
-import { withWokenKeys } from '../scripts/woken-keys.js';
+import { onlyPushes, withWokenKeys } from '../scripts/woken-keys.js';
 import type { BranchCache } from './branch-cache.js';
 import { type Command, hasArity } from './command.js';
 import { type CommandContext, isPaced } from './handler.js';
@@ -125,7 +125,7 @@ export interface LoneSetting {
   readonly nowMs: number;
   readonly features: Features;
   readonly wantsEvents: boolean;
-  readonly watch?: Pick<KeyWatch, 'takersOf'> | undefined;
+  readonly watch?: Pick<KeyWatch, 'takersOf' | 'reservedMs'> | undefined;
   /** It is given only for a read-only command. */
   readonly branchCache?: BranchCache | undefined;
 }
@@ -144,6 +144,9 @@ export function executeLone(
   const call = isLocal ? script : loneCommandIn(setting.table, script);
   if (call === undefined || call.bytes > MOST_BYTES) return undefined;
   if (call instanceof LoneBatch && call.places.some((place) => place > 0)) return undefined;
+  const { features, watch } = setting;
+  const hasTakers = features.reservations && watch !== undefined && watch.takersOf(key) > 0;
+  if (hasTakers && mayHaveToWait(call, watch.reservedMs(key) !== undefined)) return undefined;
   const context = new LoneContext(key, read, setting);
   let reply: Uint8Array;
   try {
@@ -157,9 +160,16 @@ export function executeLone(
   // A command that was not encoded is answered without the envelope of a list, which `decodeReplies` allows.
   const result = isLocal ? reply : encodeReplies([reply]);
   const { write, events } = context;
-  const hasTakers = write !== undefined && setting.features.stagedBatches && (setting.watch?.takersOf(key) ?? 0) > 0;
-  const wakes = hasTakers && (call instanceof LoneBatch ? call.commands.some(isPush) : isPush(call));
+  const wakes =
+    hasTakers && write !== undefined && (call instanceof LoneBatch ? call.commands.some(isPush) : isPush(call));
   return { encodedReply: wakes ? withWokenKeys(result, [key]) : result, write, events };
+}
+
+/** Returns whether a command could see elements that belong to blocked clients (I56), which the overlay decides. */
+function mayHaveToWait(call: LoneCommand | LoneBatch, isReserved: boolean): boolean {
+  const calls = call instanceof LoneBatch ? call.commands : [call];
+  if (calls.every(({ command }) => onlyPushes(command) || command.flags.includes('blocking'))) return false;
+  return isReserved || calls.some(isPush);
 }
 
 function isPush({ command: { group, flags } }: LoneCommand): boolean {

@@ -132,8 +132,9 @@ export class OneStepRun {
   }
 
   protected listRun(list: CommandList, readsOnly: boolean, keys: readonly Uint8Array[]): ListRun {
+    const access = { declared: new DeclaredKeys(keys), readsOnly };
     return {
-      executor: new Executor(this.run.listDeps({ declared: new DeclaredKeys(keys), readsOnly }, this.listMeter(list))),
+      executor: new Executor(this.run.listDeps(access, this.listMeter(list), list.commands.length)),
       watch: this.engine.watch,
       runScript: (script, declared) => {
         const program = decodeProgram(script.program);

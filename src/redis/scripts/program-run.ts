@@ -11,6 +11,7 @@ import type { TransactionOverlay } from '../../store/overlay/transaction-overlay
 import type { KeyEvent } from '../../store/requests.js';
 import { type BuiltKeys, KeyNeeded, type ScriptAnswer } from '../../store/scripts.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
+import { KeyReserved, mustWait } from '../../store/watch/reservations.js';
 import { type Command, CommandError } from '../exec/command.js';
 import type { DeclaredKeys } from '../exec/declared-keys.js';
 import { DeliveryQuota } from '../exec/delivery-quota.js';
@@ -21,7 +22,7 @@ import { MemoryClaim } from './memory-claim.js';
 import { encodeLimitUnused, type Program, textOf, TOO_MUCH_AT_ONCE } from './program.js';
 import type { PublishedMessage } from './published.js';
 import type { ScriptLog } from './redis-library.js';
-import { withWokenKeys } from './woken-keys.js';
+import { onlyPushes, withWokenKeys } from './woken-keys.js';
 
 /** What all programs on a node share. */
 export interface EngineDeps {
@@ -45,6 +46,9 @@ export const TOO_MUCH: ScriptAnswer = { encodedReply: TOO_MUCH_AT_ONCE, isStoppe
 
 const ALL_LOCAL: BuiltKeys = () => true;
 
+/** Stops a batch in which a program would see what an earlier one has pushed for blocked clients. */
+class BatchMustSplit extends Error {}
+
 export class ProgramRun {
   readonly overlay: TransactionOverlay;
   quota = new DeliveryQuota();
@@ -58,8 +62,14 @@ export class ProgramRun {
   private lists: KeyLists | undefined;
   /** The keys to which the program has pushed while clients are blocked on them. */
   private woken: Set<Uint8Array> | undefined;
+  private readonly waitedMs: number;
+  /** The number of the last program of earlier requests on the overlay. */
+  private readonly lastEarlier: number;
 
-  constructor(engine: EngineDeps, overlay: TransactionOverlay, isHere = ALL_LOCAL) {
+  /** @param waitedMs See `ScriptEngine.run`. */
+  constructor(engine: EngineDeps, overlay: TransactionOverlay, isHere = ALL_LOCAL, waitedMs = Infinity) {
+    this.waitedMs = waitedMs;
+    this.lastEarlier = overlay.script;
     this.engine = engine;
     this.features = engine.features;
     this.overlay = overlay;
@@ -68,15 +78,34 @@ export class ProgramRun {
     overlay.allowsCompactTrees = this.features.compactTrees;
     overlay.allowsLargeElements = this.features.largeElements;
     overlay.allowsLongStrings = this.features.longStrings;
-    overlay.onPushed = this.features.stagedBatches ? (key) => this.onPushed(key) : undefined;
+    overlay.onPushed = this.features.reservations ? (key) => this.onPushed(key) : undefined;
     overlay.beginRequest();
   }
 
   private onPushed(key: Uint8Array): void {
-    if (((this.overlay.remote ?? this.engine.watch)?.takersOf(key) ?? 0) > 0) (this.woken ??= new Set()).add(key);
+    const { overlay } = this;
+    if (((overlay.remote ?? this.engine.watch)?.takersOf(key) ?? 0) === 0) return;
+    (this.woken ??= new Set()).add(key);
+    const name = textOf(key);
+    if (overlay.wokenBy?.has(name) !== true) (overlay.wokenBy ??= new Map()).set(name, overlay.script);
   }
 
-  listDeps({ declared, readsOnly }: Access, meter: Meter): ExecutorDeps {
+  /**
+   * Aborts the program if the command has used elements that belong to blocked clients (I56).
+   * @param isAlone Whether the command is the whole program, and so may be that of a blocked client.
+   * @throws KeyReserved
+   */
+  private checkReservation(command: Command, key: Uint8Array, isAlone: boolean): void {
+    const { remote, wokenBy, script } = this.overlay;
+    const pusher = wokenBy?.get(textOf(key)) ?? script;
+    const reservedMs = pusher < script ? Infinity : (remote ?? this.engine.watch)?.reservedMs?.(key);
+    if (!mustWait(reservedMs, this.waitedMs) || onlyPushes(command)) return;
+    if (isAlone && command.flags.includes('blocking')) return;
+    throw pusher < script && pusher > this.lastEarlier ? new BatchMustSplit() : new KeyReserved(key);
+  }
+
+  /** @param count The number of commands in the list. */
+  listDeps({ declared, readsOnly }: Access, meter: Meter, count: number): ExecutorDeps {
     return {
       table: this.engine.table,
       overlay: this.overlay,
@@ -90,6 +119,7 @@ export class ProgramRun {
       published: undefined,
       events: this.events,
       onWrite: this.claim.onListedWrite,
+      onKeyUsed: (command, key) => this.checkReservation(command, key, count === 1),
       meter,
     };
   }
@@ -123,6 +153,7 @@ export class ProgramRun {
       published: mayPublish === true ? published : undefined,
       events: this.events,
       onWrite: this.claim.forScript(flags),
+      onKeyUsed: (command, key) => this.checkReservation(command, key, false),
       meter,
     };
   }
@@ -161,6 +192,7 @@ export class ProgramRun {
    */
   failure(error: unknown): ScriptAnswer {
     if (error instanceof KeyNeeded) throw error;
+    if (error instanceof BatchMustSplit) return stopped('the programs must be sent one by one');
     if (error instanceof MalformedBytes) return stopped(`the script cannot be read: ${error.message}`);
     if (error instanceof CommandError) return stopped(error.message);
     if (error instanceof RangeError) return stopped('the script takes too much memory and was stopped');

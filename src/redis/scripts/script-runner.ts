@@ -71,9 +71,10 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     this.overlay.begin(read, nowMs, knowsCollections, remote);
   }
 
-  run(script: Script, keys: readonly KeyRequest[]): ScriptAnswer {
+  run(script: Script, keys: readonly KeyRequest[], waitedMs?: number): ScriptAnswer {
     const Run = this.features.stagedBatches ? OneStepRun : UnstagedRun;
-    return new Run(this, new ProgramRun(this, this.overlay, this.isHere), this.lua, this.bounds).answer(script, keys);
+    const run = new ProgramRun(this, this.overlay, this.isHere, waitedMs);
+    return new Run(this, run, this.lua, this.bounds).answer(script, keys);
   }
 
   runLone({ script, key }: ScriptedTransaction, read: ReadKey, nowMs: number): LoneResult | undefined {
@@ -87,8 +88,8 @@ export class ScriptRunner implements ScriptEngine, EngineDeps {
     });
   }
 
-  openStaged(script: Script, keys: readonly Uint8Array[]): StagedProgram {
-    const runner = new StagedRunner(this, this.stagedLimits, script, keys);
+  openStaged(script: Script, keys: readonly Uint8Array[], waitedMs?: number): StagedProgram {
+    const runner = new StagedRunner(this, this.stagedLimits, script, keys, waitedMs);
     this.staged.add(runner);
     return {
       run: runner.run.bind(runner),

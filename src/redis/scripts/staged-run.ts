@@ -57,6 +57,7 @@ export class StagedRunner {
   private readonly limits: StagedLimits;
   private readonly script: Script;
   private readonly declared: DeclaredKeys;
+  private readonly waitedMs: number | undefined;
   /** These are created by the first run that needs them. */
   private decoded: Program | EncodedList | undefined;
   private lua: LuaRuntime | undefined;
@@ -64,7 +65,14 @@ export class StagedRunner {
   private killable: ScriptKind | undefined;
   private isKilled = false;
 
-  constructor(engine: EngineDeps, limits: StagedLimits, script: Script, keys: readonly Uint8Array[]) {
+  constructor(
+    engine: EngineDeps,
+    limits: StagedLimits,
+    script: Script,
+    keys: readonly Uint8Array[],
+    waitedMs?: number,
+  ) {
+    this.waitedMs = waitedMs;
     this.engine = engine;
     this.limits = limits;
     this.script = script;
@@ -86,7 +94,7 @@ export class StagedRunner {
     const overlay = new TransactionOverlay();
     overlay.begin(read, nowMs, true, remote);
     overlay.keepLittle();
-    const run = new ProgramRun(this.engine, overlay, isHere);
+    const run = new ProgramRun(this.engine, overlay, isHere, this.waitedMs);
     const budget = new StagedBudget(this.limits, overlay);
     const slices = this.resultOf({ run, budget, remote });
     try {
@@ -124,7 +132,7 @@ export class StagedRunner {
     const { run, budget } = attempt;
     budget.checkItems('commands', list.count);
     yield* access.declared.index();
-    const executor = new StagedExecutor(run.listDeps(access, budget));
+    const executor = new StagedExecutor(run.listDeps(access, budget, list.count));
     if (yield* isOutdated(executor, list)) return encodeReplies('changed');
     const output = outputFor(budget);
     output.bytes(repliesHeader(list.count));

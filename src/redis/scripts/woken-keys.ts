@@ -1,6 +1,6 @@
 /**
  * Reports to the requesting node the keys on which a program's pushes have woken blocked clients, so that it can delay
- * the reply until those are served (docs/internals/replication.md, I24). From cluster version 10 on.
+ * the reply until those are served (docs/internals/replication.md, I56). From cluster version 10 on.
  *
  *   result := 6(1 byte) count(varint) key(length, bytes)* result
  */
@@ -12,6 +12,14 @@ import { LIMITS } from '../../base/limits.js';
 const WOKEN_SIGN = 6;
 /** Further keys are left out, so that the result still fits a forwarding link. */
 const MAX_KEY_BYTES = 16 * 1024;
+
+/**
+ * Returns whether the command may use a reserved key. A wait queue serves one client at a time, so producers that waited
+ * for it would be limited to that rate.
+ */
+export function onlyPushes({ name }: { readonly name: string }): boolean {
+  return name === 'rpush' || name === 'lpush' || name === 'zadd';
+}
 
 /** Leaves a result unchanged if copying it would take too long. */
 export function withWokenKeys(result: Uint8Array, woken: Iterable<Uint8Array>): Uint8Array {

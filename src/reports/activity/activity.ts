@@ -3,6 +3,7 @@ import { bytesEqual, EMPTY_BYTES, fromLatin1, toLatin1 } from '../../base/bytes.
 import { type ErrorCode, ERRORS, type GrpcStatusName } from '../../base/errors.js';
 import type { Metrics } from '../../base/metrics.js';
 import { isWrite, type KvReply, type KvRequest } from '../../store/requests.js';
+import { isProbe } from '../../store/watch/reservations.js';
 import { SlowRequests } from './slow-requests.js';
 
 /** The totals of the requests that clients sent to this node, whichever node executed them. */
@@ -55,8 +56,9 @@ export class Activity {
 
   /** @param from The client's address, or null to keep the request out of the slow log. */
   onReply(request: KvRequest, reply: KvReply, ms: number, from: string | null): void {
-    if (reply.type === 'pinned' || (reply.type === 'get' && reply.value !== null)) this.onGets(1, 0);
-    else if (reply.type === 'get') this.onGets(0, 1);
+    if (reply.type === 'pinned') this.onGets(1, 0);
+    else if (reply.type === 'get' && !isProbe(request))
+      this.onGets(Number(reply.value !== null), Number(reply.value === null));
     this.onAnswered(request, ms, 'OK', from);
   }
 

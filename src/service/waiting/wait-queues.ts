@@ -4,11 +4,13 @@
  * with an ordinary request. No failure here can therefore lose an element or deliver it twice.
  *
  * Invariant: a queue is due for a wake-up, or a client is awake, or a client has found nothing in a wake-up that began
- * after the last change to the key and after the last client joined.
+ * after the last change to the key and after the last client joined, or the key is known to be absent.
+ *
+ * Until its clients have popped, a queue reserves the key, and holds the replies to pushes (I56).
  */
 import type { Scheduler } from '../../actors/runtime/scheduler.js';
-import { toLatin1 } from '../../base/bytes.js';
-import type { KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
+import { copyBytes, toLatin1 } from '../../base/bytes.js';
+import type { KeyState, KeyWatch, KeyWatcher } from '../../store/watch/key-watch.js';
 
 /** A position in a wait queue, as the client's node requests it. */
 export interface Ticket {
@@ -27,7 +29,15 @@ export interface Ticket {
    * then be about to arrive.
    */
   readonly isBack: boolean;
+  /**
+   * Set for a client that reserves the elements of a list or sorted set, from cluster version 10 on. A `move` pushes to
+   * another key, and keeps its wake-up until the clients of that key have been served.
+   */
+  readonly reserves?: 'pop' | 'move' | undefined;
 }
+
+/** With `present`, the client is woken for a key that has just been written. With `left`, it is not in the queue. */
+export type Turn = 'present' | 'unknown' | 'left';
 
 /**
  * The kind of a ticket that joins no queue. It is answered once the clients that pop from its key have been served. From
@@ -37,11 +47,8 @@ export const PUSHER = 'pusher';
 
 /** A node's wait queues as one node reaches them over one link. Calls arrive in order. */
 export interface WaitQueueOwner {
-  /**
-   * Joins the queue, or reports that the last wake-up found nothing. Resolves with true when the client is woken, or
-   * false if it is no longer in the queue.
-   */
-  untilTurn(ticket: Ticket): Promise<boolean>;
+  /** Joins the queue, or reports that the last wake-up found nothing. Resolves when the client is woken or has left. */
+  untilTurn(ticket: Ticket): Promise<Turn>;
   leave(id: number): void;
 }
 
@@ -69,9 +76,12 @@ interface HeldPush {
 interface QueueEntry {
   readonly line: Line;
   readonly sinceMs: number;
+  /** When it joined, on this node's monotonic clock. */
+  readonly joinedAtMs: number;
+  readonly reserves: Ticket['reserves'];
   readonly from: { isLate: boolean };
   /** The callback that wakes the client. It is undefined from a wake-up until the client reports the result. */
-  call: ((isTurn: boolean) => void) | undefined;
+  call: ((turn: Turn) => void) | undefined;
 }
 
 export class WaitQueues {
@@ -92,7 +102,7 @@ export class WaitQueues {
     const onHeard = (): void => {
       if (!from.isLate) return;
       from.isLate = false;
-      for (const { line } of places.values()) line.onChanged();
+      for (const { line } of places.values()) line.wakeSoon();
     };
     const leave = (id: number): void => {
       const place = places.get(id);
@@ -100,31 +110,35 @@ export class WaitQueues {
       place?.line.remove(place);
       onHeard();
     };
-    const join = (ticket: Ticket): Promise<boolean> =>
+    const join = (ticket: Ticket): Promise<Turn> =>
       new Promise((call) => {
         const known = places.get(ticket.id);
-        const place = known ?? { line: this.lineFor(ticket), sinceMs: ticket.sinceMs, from, call };
+        const { sinceMs, reserves } = ticket;
+        const joinedAtMs = this.scheduler.nowMs();
+        const place = known ?? { line: this.lineFor(ticket), sinceMs, joinedAtMs, reserves, from, call };
         place.call = call;
         places.set(ticket.id, place);
         if (known === undefined) place.line.add(place, ticket.isBack);
         else place.line.onFoundNothing(place);
         onHeard();
       });
-    const untilTurn = (ticket: Ticket): Promise<boolean> =>
+    const untilTurn = (ticket: Ticket): Promise<Turn> =>
       ticket.kind === PUSHER ? this.untilServed(ticket.key) : join(ticket);
     return { untilTurn, leave, close: () => [...places.keys()].forEach(leave) };
   }
 
-  private async untilServed(key: Uint8Array): Promise<boolean> {
+  private async untilServed(key: Uint8Array): Promise<Turn> {
     for (const kind of ['list', 'zset']) await this.shared.get(lineName(kind, key))?.holdPush();
-    return false;
+    return 'left';
   }
 
   private lineFor({ key, kind }: Ticket): Line {
     const name = lineName(kind, key);
     const known = this.shared.get(name);
     if (known !== undefined) return known;
-    const line = new Line(this.scheduler, kind !== '', () => {
+    const ownKey = copyBytes(key);
+    const onAdvanced = (): void => this.watch.onQueueAdvanced(ownKey);
+    const line = new Line(this.scheduler, kind !== '', onAdvanced, () => {
       unwatch();
       this.shared.delete(name);
     });
@@ -138,14 +152,22 @@ function lineName(kind: string, key: Uint8Array): string {
   return `${kind.length} ${kind}${toLatin1(key)}`;
 }
 
+function canBeWoken({ call, from }: QueueEntry): boolean {
+  return call !== undefined && !from.isLate;
+}
+
 class Line implements KeyWatcher {
   private readonly scheduler: Scheduler;
   private readonly takes: boolean;
+  private readonly onAdvanced: () => void;
   private readonly onEmpty: () => void;
   /** The waiters, longest-waiting first. */
   private readonly places: QueueEntry[] = [];
   /** Whether the key may hold elements that no waiter has tried to take. */
   private isDue = false;
+  /** What the last change has left of the key. It also counts as absent once a wake-up has found nothing since. */
+  private state: KeyState = 'unknown';
+  private isAdvanceScheduled = false;
   /**
    * What the queue waits for before the next wake-up: the woken client's attempt or, if `place` is undefined, clients
    * that are still rejoining.
@@ -155,9 +177,10 @@ class Line implements KeyWatcher {
   private turns = 0;
   private readonly pushes = new Set<HeldPush>();
 
-  constructor(scheduler: Scheduler, takes: boolean, onEmpty: () => void) {
+  constructor(scheduler: Scheduler, takes: boolean, onAdvanced: () => void, onEmpty: () => void) {
     this.scheduler = scheduler;
     this.takes = takes;
+    this.onAdvanced = onAdvanced;
     this.onEmpty = onEmpty;
   }
 
@@ -165,9 +188,25 @@ class Line implements KeyWatcher {
     return this.takes ? this.places.length : 0;
   }
 
-  onChanged(): undefined {
+  reservedMs(isPushing: boolean): number | undefined {
+    if (this.state === 'absent' && !isPushing) return undefined;
+    const first = this.places.find((place) => place === this.hold?.place || canBeWoken(place));
+    return first?.reserves === undefined ? undefined : this.scheduler.nowMs() - first.joinedAtMs;
+  }
+
+  onChanged(_key?: Uint8Array, _isAnnounced?: boolean, state: KeyState = 'unknown'): undefined {
+    this.state = state;
+    this.wakeSoon();
+  }
+
+  wakeSoon(): void {
     this.isDue = true;
-    if (this.hold === undefined) this.scheduler.soon(() => this.maybeWakeWaiter());
+    if (this.isAdvanceScheduled) return;
+    this.isAdvanceScheduled = true;
+    this.scheduler.soon(() => {
+      this.isAdvanceScheduled = false;
+      this.advance();
+    });
   }
 
   add(place: QueueEntry, isBack: boolean): void {
@@ -175,44 +214,53 @@ class Line implements KeyWatcher {
     if (isBack && this.takes && places.length === 0) this.holdFor(undefined, GATHERING_MS);
     places.splice(places.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
     // A change since the client's own attempt has woken no waiter.
-    this.onChanged();
+    this.wakeSoon();
   }
 
-  /** Resolves when a later wake-up has found nothing, or each of the present waiters has been woken. */
+  /** Resolves when the key has been emptied, or each of the present waiters has been woken. */
   holdPush(): Promise<void> | undefined {
     const { turns, places, pushes } = this;
     if (pushes.size === MAX_HELD_PUSHES) return undefined;
-    // A cross-partition transaction may be answered before it changes the key. The woken client waits for its lock.
-    this.onChanged();
+    // A cross-partition transaction may be answered before it changes the key, but has made its state unknown.
+    this.wakeSoon();
     return new Promise((release) => pushes.add({ firstTurn: turns + 1, lastTurn: turns + places.length, release }));
   }
 
   onFoundNothing(place: QueueEntry): void {
     if (this.hold?.place === place) {
       this.endHold();
+      if (!this.isDue) this.state = 'absent';
       this.releasePushes(({ firstTurn }) => firstTurn <= this.turns);
     }
-    this.maybeWakeWaiter();
+    this.advance();
   }
 
   remove(place: QueueEntry): void {
     this.places.splice(this.places.indexOf(place), 1);
-    place.call?.(false);
+    place.call?.('left');
     if (this.places.length === 0) {
       this.endHold();
-      this.releasePushes(() => true);
       this.onEmpty();
+      this.wakeSoon();
     } else if (this.hold?.place === place) this.passOn();
+  }
+
+  private advance(): void {
+    this.maybeWakeWaiter();
+    if (this.state === 'absent' && this.hold?.place?.reserves === 'pop') this.releasePushes(() => true);
+    this.onAdvanced();
   }
 
   private maybeWakeWaiter(): void {
     if (!this.isDue || this.hold !== undefined) return;
-    const place = this.places.find(({ call, from }) => call !== undefined && !from.isLate);
-    if (place === undefined) return this.releasePushes(() => true);
+    const place = this.places.find(canBeWoken);
+    // The consumers of a stream are also woken when it is deleted.
+    if (place === undefined || (this.state === 'absent' && place.reserves !== undefined))
+      return this.releasePushes(() => true);
     this.turns++;
     this.isDue = false;
     this.holdFor(place, TURN_MS);
-    place.call?.(true);
+    place.call?.(this.state === 'present' ? 'present' : 'unknown');
     place.call = undefined;
   }
 
@@ -228,7 +276,7 @@ class Line implements KeyWatcher {
   private passOn(): void {
     this.endHold();
     this.releasePushes(({ lastTurn }) => lastTurn <= this.turns);
-    this.onChanged();
+    this.wakeSoon();
   }
 
   private releasePushes(isServed: (push: HeldPush) => boolean): void {

@@ -11,10 +11,13 @@ import { PUSHER, type Ticket, type WaitQueueOwner } from './wait-queues.js';
 /** The result of an attempt. `unsure` means that the key could not be queried and nothing was popped. */
 export type Finding<Result> = { readonly result: Result } | 'nothing' | 'unsure';
 
-export interface WaitRequest<Result> extends Pick<Ticket, 'kind' | 'sinceMs'> {
+export interface WaitRequest<Result> extends Pick<Ticket, 'kind' | 'sinceMs' | 'reserves'> {
   readonly keys: readonly Uint8Array[];
-  /** Tries to pop from a key. It never rejects, and is not called again before it has resolved or after a result. */
-  readonly take: (key: Uint8Array) => Promise<Finding<Result>>;
+  /**
+   * Tries to pop from a key. It never rejects, and is not called again before it has resolved or after a result.
+   * @param isPresent Whether the key's primary has just reported that it exists.
+   */
+  readonly take: (key: Uint8Array, isPresent: boolean) => Promise<Finding<Result>>;
 }
 
 export interface WaitsDeps {
@@ -62,12 +65,12 @@ export class Waits {
     deps.topology.listen(() => this.onTopology());
   }
 
-  begin<Result>({ keys, kind, sinceMs, take }: WaitRequest<Result>): Wait<Result> {
+  begin<Result>({ keys, kind, sinceMs, reserves, take }: WaitRequest<Result>): Wait<Result> {
     const wait: Wait<Result> = new OneWait(take, () => {
       this.stands.get(wait)?.forEach(leave);
       this.stands.delete(wait);
     });
-    const stands = keys.map((key) => this.join(wait, { key, kind, sinceMs, isBack: false }));
+    const stands = keys.map((key) => this.join(wait, { key, kind, sinceMs, reserves, isBack: false }));
     this.stands.set(wait, stands);
     return wait;
   }
@@ -125,10 +128,10 @@ export class Waits {
     let { ticket } = stand;
     for (let pauses = 0; !stand.isOver;) {
       stand.keeper = this.deps.keeperAt(stand.address);
-      const isTurn = await stand.keeper?.untilTurn(ticket);
-      if (isTurn === true || ++pauses > PAUSES_WITHOUT_LINE) {
+      const turn = (await stand.keeper?.untilTurn(ticket)) ?? 'left';
+      if (turn !== 'left' || ++pauses > PAUSES_WITHOUT_LINE) {
         pauses = 0;
-        await this.tryAfterWake(stand);
+        await this.tryAfterWake(stand, turn === 'present');
       } else {
         ticket = { ...ticket, isBack: true };
         await this.pause(stand);
@@ -140,8 +143,10 @@ export class Waits {
    * Retries until the result is certain. The client keeps its wake-up meanwhile, because the queue would go idle on its
    * report that there is nothing.
    */
-  private async tryAfterWake(stand: Stand): Promise<void> {
-    while (!stand.isOver && !(await stand.wait.tryWith(stand.ticket.key))) await this.pause(stand);
+  private async tryAfterWake(stand: Stand, isPresent: boolean): Promise<void> {
+    const { wait, ticket } = stand;
+    for (let isFirst = true; !stand.isOver && !(await wait.tryWith(ticket.key, isPresent && isFirst)); isFirst = false)
+      await this.pause(stand);
   }
 
   private async pause({ isOver }: Stand): Promise<void> {
@@ -161,7 +166,7 @@ export interface Wait<Result> {
   /** Ends the wait with that result, unless a pop in progress produces another one. */
   stop(result: Result): void;
   /** Tries to pop from the key. Resolves with false if it is unknown whether the key has anything. */
-  tryWith(key: Uint8Array): Promise<boolean>;
+  tryWith(key: Uint8Array, isPresent: boolean): Promise<boolean>;
 }
 
 class OneWait<Result> implements Wait<Result> {
@@ -186,10 +191,10 @@ class OneWait<Result> implements Wait<Result> {
   }
 
   /** Tries one key at a time, so that the client pops from only one. */
-  async tryWith(key: Uint8Array): Promise<boolean> {
+  async tryWith(key: Uint8Array, isPresent: boolean): Promise<boolean> {
     while (this.taking !== undefined) await this.taking;
     if (this.isOver) return true;
-    this.taking = this.take(key);
+    this.taking = this.take(key, isPresent);
     const found = await this.taking;
     this.taking = undefined;
     const end = typeof found === 'object' ? found : this.ending;

@@ -2,8 +2,9 @@
  * This module encodes a batch of writes as the data of one log entry. A batch is the unit that the router proposes and
  * the store applies.
  *
- *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset rules count(varint) mark(varint)* count(varint) write*
- *   offset  := clockOffsetMs(varint) in format 5; earlier formats have none, and mean 0
+ *   batch   := ENTRY_KIND.writes format(1 byte) timeMs(varint) offset awaited rules count(varint) mark(varint)* count(varint) write*
+ *   offset  := clockOffsetMs(varint) from format 5 on; earlier formats have none, and mean 0
+ *   awaited := count(varint) key(length, bytes)* in format 6
  *   rules   := 0(1 byte) | (1 | 2 | 3 | 4)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
  *   write   := kind(1 byte) fields
  *
@@ -20,10 +21,13 @@ import type { EvictionPolicy } from '../reclaim/eviction-policy.js';
 import type { MemoryRules } from '../reclaim/memory-cap.js';
 import { requestBytes } from '../request-sizes.js';
 import { readPlannedPiece, writePlannedPiece } from '../staged/pieces.js';
+import { readKeys, writeKeys } from './effects.js';
 import { loggedKeyAndValueBytes, type LoggedWrite } from './logged-writes.js';
 
-/** The newest format. It is written only with a clock offset, which needs cluster version 7. */
-const FORMAT = 5;
+/** The newest format. It is written only with awaited keys, which need cluster version 10. */
+const FORMAT = 6;
+/** It is written only with a clock offset, which needs cluster version 7. */
+const WITH_OFFSET = 5;
 const WITHOUT_OFFSET = 4;
 /**
  * Batches that format 3 can express are still written in it, because nodes of cluster version 1 read no later format.
@@ -48,6 +52,8 @@ export interface WriteBatch {
   readonly timeMs: number;
   /** How far `timeMs` is ahead of the leader's wall clock (log-clock.ts); left out if it is 0. */
   readonly clockOffsetMs?: number;
+  /** Keys with blocked clients that this batch or a following one writes. They do not affect the store. */
+  readonly awaitedKeys?: readonly Uint8Array[] | undefined;
   /** The memory rules in force from this batch on, or undefined if they are unchanged. */
   readonly memoryRules: MemoryRules | undefined;
   /** The result of the leader's `takeReadMarks`, as signed 32-bit integers. */
@@ -63,10 +69,11 @@ export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   let size = 48 + 5 * batch.readMarks.length;
   for (const write of batch.writes) size += loggedBytes(write);
   const writer = new ByteWriter(size);
-  const { clockOffsetMs = 0 } = batch;
-  const format = clockOffsetMs > 0 ? FORMAT : batch.writes.some(needsFormat4) ? WITHOUT_OFFSET : BEFORE_VERSION_2;
+  const { clockOffsetMs = 0, awaitedKeys } = batch;
+  const format = formatOf(batch);
   writer.uint8(ENTRY_KIND.writes).uint8(format).varint(batch.timeMs);
-  if (clockOffsetMs > 0) writer.varint(clockOffsetMs);
+  if (format >= WITH_OFFSET) writer.varint(clockOffsetMs);
+  if (awaitedKeys !== undefined) writeKeys(writer, awaitedKeys);
   encodeRules(writer, batch.memoryRules);
   writer.varint(batch.readMarks.length);
   for (const mark of batch.readMarks) writer.varint(mark >>> 0);
@@ -89,6 +96,7 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   }
   const timeMs = reader.varint();
   const clockOffsetMs = format > WITHOUT_OFFSET ? reader.varint() : 0;
+  const awaitedKeys = format > WITH_OFFSET ? readKeys(reader) : undefined;
   const memoryRules = decodeRules(reader);
   const markCount = reader.varint();
   const readMarks: number[] = [];
@@ -97,8 +105,14 @@ export function decodeWriteBatch(bytes: Uint8Array): WriteBatch {
   const writes: LoggedWrite[] = [];
   for (let i = 0; i < count; i++) writes.push(decodeLogged(reader));
   reader.end();
-  const batch = { timeMs, memoryRules, readMarks, writes };
+  const batch = { timeMs, memoryRules, readMarks, writes, ...(awaitedKeys && { awaitedKeys }) };
   return clockOffsetMs > 0 ? { ...batch, clockOffsetMs } : batch;
+}
+
+function formatOf({ awaitedKeys, clockOffsetMs = 0, writes }: WriteBatch): number {
+  if (awaitedKeys !== undefined) return FORMAT;
+  if (clockOffsetMs > 0) return WITH_OFFSET;
+  return writes.some(needsFormat4) ? WITHOUT_OFFSET : BEFORE_VERSION_2;
 }
 
 function loggedBytes(write: LoggedWrite): number {

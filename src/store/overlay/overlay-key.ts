@@ -46,6 +46,8 @@ export interface RemoteKeys {
   skewOf(key: Uint8Array): number;
   /** Returns the number of clients that are blocked on the key. */
   takersOf(key: Uint8Array): number;
+  /** Returns the age that the key's reservation had when the key was locked (watch/reservations.ts). */
+  reservedMs?(key: Uint8Array): number | undefined;
   /**
    * Announces a key of the next command of a staged program. If it returns true for any of them, the program should
    * pause before that command, so that they are fetched.

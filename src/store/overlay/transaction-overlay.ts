@@ -60,7 +60,10 @@ export class TransactionOverlay implements CollectionHost {
   private read = READ_NOTHING;
   nowMs = 0;
   usage = new Usage();
-  private script = 0;
+  /** The number of the running program. Other classes only read it. */
+  script = 0;
+  /** The number of the first program that has pushed to each key with blocked clients, by the key in Latin-1. */
+  wokenBy: Map<string, number> | undefined;
   /** The keys that a long script deleted without finding them. Nothing else is kept about them. */
   private absent: LargeMap<true> | undefined;
   /** The number of keys that existed when they were accessed. */
@@ -74,6 +77,7 @@ export class TransactionOverlay implements CollectionHost {
    */
   begin(read: ReadKey, nowMs: number, knowsCollections = false, remote?: RemoteKeys): void {
     this.remote = remote;
+    this.wokenBy = undefined;
     this.keys = new LargeMap();
     this.last = undefined;
     this.renames = [];

@@ -9,7 +9,7 @@ import type { KeyEvent, KvReply, KvRequest } from '../requests.js';
 import type { RemoveReason } from '../segments/location-commands.js';
 import { areOver, NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 import { eventsOf } from './key-events.js';
-import type { KeyWatch } from './key-watch.js';
+import type { KeyState, KeyWatch } from './key-watch.js';
 
 /**
  * The cached copies that clients hold of a store's keys, where replies wait for their invalidation, as in ecc mode
@@ -70,12 +70,12 @@ export class KeyEventBuffer {
   /** Reports that the key has a new value or expiry time. Here and below, keys are borrowed for the call. */
   onPut(key: Uint8Array, isNew: boolean): void {
     if (!this.isWanted) return;
-    this.onChanged(key);
+    this.onChanged(key, 'present');
     this.observe(key, !isNew);
   }
 
   onEnded(key: Uint8Array, reason: RemoveReason): void {
-    this.onChanged(key);
+    this.onChanged(key, 'absent');
     if (reason === 'expire') this.note({ of: 'x', name: 'expired', key });
     else if (reason === 'evict') this.note({ of: 'e', name: 'evicted', key });
     else this.observe(key, true);
@@ -136,8 +136,8 @@ export class KeyEventBuffer {
   }
 
   /** Notifies the key's watchers and invalidates its copies. */
-  onChanged(key: Uint8Array): void {
-    const recalls = this.watch.onChanged(key, this.announced?.has(toLatin1(key)));
+  onChanged(key: Uint8Array, state?: KeyState): void {
+    const recalls = this.watch.onChanged(key, this.announced?.has(toLatin1(key)), state);
     this.copies?.onChanged(key, recalls);
   }
 

@@ -10,6 +10,9 @@ import { fnv1a } from '../../base/fnv.js';
 import type { EventClass, KeyEvent } from '../requests.js';
 import { NO_INVALIDATIONS, type Invalidation } from './invalidations.js';
 
+/** What a change has left of a key. */
+export type KeyState = 'present' | 'absent' | 'unknown';
+
 export interface KeyWatcher {
   /** The number of this watcher's clients that are waiting to pop from the key. */
   readonly takers: number;
@@ -20,7 +23,9 @@ export interface KeyWatcher {
    * @param key The borrowed key, or undefined if any key may have changed.
    * @param isAnnounced Whether the change has been reported in advance, and the key has been locked since.
    */
-  onChanged(key: Uint8Array | undefined, isAnnounced?: boolean): Invalidation | undefined;
+  onChanged(key: Uint8Array | undefined, isAnnounced?: boolean, state?: KeyState): Invalidation | undefined;
+  /** See `KeyWatch`. */
+  reservedMs?(isPushing: boolean): number | undefined;
 }
 
 export class KeyWatch {
@@ -35,6 +40,8 @@ export class KeyWatch {
    */
   private readonly hashes = new Map<number, number>();
   private readonly ofAllKeys = new Set<KeyWatcher>();
+  /** The listeners of `watchQueue` by key in Latin-1. No set is empty. */
+  private readonly queueListeners = new Map<string, Set<() => void>>();
   /** The letters of the event classes that are published. */
   private classes = '';
   private onEvent: (event: KeyEvent) => void = () => undefined;
@@ -89,10 +96,40 @@ export class KeyWatch {
     return takers;
   }
 
-  onChanged(key: Uint8Array, isAnnounced = false): readonly Invalidation[] {
+  /**
+   * Returns the age of the key's reservation (reservations.ts), or undefined if it has none.
+   * @param isPushing Assumes that the key has elements.
+   */
+  reservedMs(key: Uint8Array, isPushing = false): number | undefined {
+    const watchers = this.watchersOf(key);
+    if (watchers === undefined) return undefined;
+    let oldestMs = -1;
+    for (const watcher of watchers) oldestMs = Math.max(oldestMs, watcher.reservedMs?.(isPushing) ?? -1);
+    return oldestMs < 0 ? undefined : oldestMs;
+  }
+
+  /** Calls the listener whenever the key's reservation may have ended, until the returned function is called. */
+  watchQueue(key: Uint8Array, listener: () => void): () => void {
+    const text = toLatin1(key);
+    const listeners = this.queueListeners.get(text) ?? new Set();
+    this.queueListeners.set(text, listeners.add(listener));
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) this.queueListeners.delete(text);
+    };
+  }
+
+  /** Reports that a wait queue of the key has advanced. It must not be called in the middle of a change. */
+  onQueueAdvanced(key: Uint8Array): void {
+    if (this.queueListeners.size === 0) return;
+    for (const listener of [...(this.queueListeners.get(toLatin1(key)) ?? [])]) listener();
+  }
+
+  onChanged(key: Uint8Array, isAnnounced = false, state: KeyState = 'unknown'): readonly Invalidation[] {
     const watchers = this.watchersOf(key);
     if (watchers === undefined && this.ofAllKeys.size === 0) return NO_INVALIDATIONS;
-    return [...(watchers ?? []), ...this.ofAllKeys].flatMap((watcher) => watcher.onChanged(key, isAnnounced) ?? []);
+    return [...(watchers ?? []), ...this.ofAllKeys].flatMap(
+      (watcher) => watcher.onChanged(key, isAnnounced, state) ?? [],
+    );
   }
 
   /** Reports that any key may differ from what this node has seen, as after a flush, a snapshot or a failover. */

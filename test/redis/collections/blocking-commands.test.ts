@@ -1,8 +1,10 @@
 /** Tests clients that block waiting for elements. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
+import { decodeProgram } from '../../../src/redis/scripts/program.js';
 import { Access } from '../../../src/service/access.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { isScripted } from '../../../src/store/scripts.js';
 import { FakeRedisPort } from '../../support/fake-redis-port.js';
 import type { RedisSocket } from '../../support/redis-socket.js';
 import { EmptyCache } from '../scripts/empty-cache.js';
@@ -27,6 +29,13 @@ afterEach(() => port.close());
 
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 const popped = (key: string, element: string): string => `*2\r\n${bulk(key)}${bulk(element)}`;
+
+/** Unlike a first attempt, the pop of a woken client yields to no other client. */
+function isWokenPop(request: KvRequest): boolean {
+  if (!isScripted(request)) return false;
+  const list = decodeProgram(request.script.program);
+  return 'commands' in list && String(list.commands[0]?.[0]) === 'blpop' && list.yields === undefined;
+}
 
 async function untilWaiting(count: number): Promise<void> {
   while (!(await other.ask('INFO', 'clients')).includes(`blocked_clients:${count}\r\n`));
@@ -182,7 +191,7 @@ test('a client that comes later leaves to those who wait what they need, and tak
   await untilWaiting(1);
   let goOn = (): void => undefined;
   const held = new Promise<void>((resolve) => (goOn = resolve));
-  meddle = ({ type }) => (type === 'inspect' ? held : undefined);
+  meddle = (request) => (isWokenPop(request) ? held : undefined);
   await other.ask('RPUSH', 'jobs', '1', '2');
   const late = await port.connect();
   expect(await late.ask('BLPOP', 'jobs', '0')).toBe(popped('jobs', '1'));

@@ -182,3 +182,22 @@ test('a hung client delays at most four pushes, and only for a second', async ()
   await pushAndWait(1);
   expect(served).toHaveLength(6);
 });
+
+test.each([
+  ['pop', ['push']],
+  ['move', []],
+] as const)('once a %s has emptied the key, the answered requests are %j', async (reserves, answered) => {
+  const wakeUps: boolean[] = [];
+  const take = (_: Uint8Array, isPresent: boolean): Promise<Finding<string>> =>
+    wakeUps.push(isPresent) === 1 ? Promise.resolve('nothing') : new Promise(() => undefined);
+  for (const node of [b, c]) {
+    node.waits.begin({ keys: [KEY], kind: 'list', sinceMs: scheduler.nowMs(), reserves, take });
+    await scheduler.advance(1);
+  }
+  a.watch.onChanged(KEY, false, 'present');
+  await pushAndWait(1);
+  expect([wakeUps, served, a.watch.reservedMs(KEY)]).toEqual([[false, true], [], 2]);
+  a.watch.onChanged(KEY, false, 'absent');
+  await scheduler.settle();
+  expect([served, a.watch.reservedMs(KEY)]).toEqual([answered, undefined]);
+});

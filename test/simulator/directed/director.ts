@@ -24,7 +24,7 @@ import { type RunOptions, type RunReport, runWith } from '../run.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { commandsRequest, repliesIn } from '../transaction-clients.js';
 import type { World } from '../world.js';
-import { calmEcc, ECC } from './calm-parameters.js';
+import { CALM_RAFT, calmEcc, ECC } from './calm-parameters.js';
 
 const POLL_MS = 5;
 const BOUND_MS = 10_000;
@@ -34,6 +34,15 @@ const SETTLE_MS = 30;
 type Steps = (director: Director) => Promise<void>;
 /** Without parameters, a scenario runs on five nodes in ecc mode. */
 export type Scenario = Steps | readonly [Parameters, Steps];
+
+export function inBothModes(scenarios: Record<string, Steps>): Record<string, Scenario> {
+  return Object.fromEntries(
+    Object.entries(scenarios).flatMap(([name, steps]): [string, Scenario][] => [
+      [`${name} in ecc mode`, steps],
+      [`${name} in raft mode`, [CALM_RAFT, steps]],
+    ]),
+  );
+}
 
 export function runScenario(scenario: Scenario, seed: number, options: RunOptions = {}): Promise<RunReport> {
   const [parameters, steps] = typeof scenario === 'function' ? [calmEcc(), scenario] : scenario;

@@ -7,6 +7,7 @@ import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
+import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
 import { SETTING_SCENARIOS } from './setting-scenarios.js';
 import { STAGED_SCENARIOS } from './staged-scenarios.js';
 import { VOTER_SCENARIOS } from './voter-scenarios.js';
@@ -16,6 +17,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...LOCK_SCENARIOS,
     ...COMMIT_SCENARIOS,
     ...STAGED_SCENARIOS,
+    ...RESERVATION_SCENARIOS,
     ...LEASE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLICATION_SCENARIOS,

@@ -12,7 +12,7 @@ import { RaftSimPlane } from '../raft-mode.js';
 import type { Parameters } from '../scenario/parameters.js';
 import { repliesIn } from '../transaction-clients.js';
 import { CALM_RAFT, calmEcc, ECC, withJournals } from './calm-parameters.js';
-import { A, B, C, type Director, lifeOf, programOf, type Scenario, setOf } from './director.js';
+import { A, B, C, type Director, inBothModes, lifeOf, programOf, type Scenario, setOf } from './director.js';
 
 /** It is shorter than any round trip, so that no entry goes unnoticed. */
 const TICK_MS = 0.1;
@@ -142,15 +142,6 @@ function askPatiently(node: SimNode, request: KvRequest, timeoutMs: number): Pro
     };
     dataThread.post(() => plane.ask(request, timeoutMs, false, caller));
   });
-}
-
-function inBothModes(scenarios: Record<string, (sim: Director) => Promise<void>>): Record<string, Scenario> {
-  return Object.fromEntries(
-    Object.entries(scenarios).flatMap(([name, steps]): [string, Scenario][] => [
-      [`${name} in ecc mode`, steps],
-      [`${name} in raft mode`, [CALM_RAFT, steps]],
-    ]),
-  );
 }
 
 export const STAGED_SCENARIOS: Record<string, Scenario> = {

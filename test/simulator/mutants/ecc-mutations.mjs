@@ -9,6 +9,7 @@ import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
+import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
 import { SETTING_MUTATIONS } from './setting-mutations.mjs';
 import { STAGED_MUTATIONS } from './staged-mutations.mjs';
 import { VOTER_MUTATIONS } from './voter-mutations.mjs';
@@ -559,6 +560,7 @@ export const ECC_MUTATIONS = [
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...STAGED_MUTATIONS,
+  ...RESERVATION_MUTATIONS,
   ...BACKUP_MUTATIONS,
   ...RETAINED_MUTATIONS,
   ...SETTING_MUTATIONS,

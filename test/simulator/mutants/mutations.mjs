@@ -327,8 +327,8 @@ export const MUTATIONS = [
     name: 'newest-wait-served-first',
     breaks: 'I24: who has waited longest is served',
     file: 'src/service/waiting/wait-queues.ts',
-    find: 'this.places.find(({ call, from })',
-    put: 'this.places.findLast(({ call, from })',
+    find: 'this.places.find(canBeWoken)',
+    put: 'this.places.findLast(canBeWoken)',
   },
   {
     name: 'events-told-by-whoever-leads',

@@ -58,8 +58,8 @@ export const NEAR_MUTATIONS = [
     world: 'near',
     breaks: 'I30 c: what ends a key recalls it too',
     file: 'src/store/watch/key-event-buffer.ts',
-    find: 'this.onChanged(key);\n    if (reason',
-    put: 'this.watch.onChanged(key);\n    if (reason',
+    find: "this.onChanged(key, 'absent');",
+    put: 'this.watch.onChanged(key);',
   },
   {
     name: 'lapsed-holder-not-told',

@@ -3,7 +3,7 @@
  * or a message is sent across a network partition.
  */
 import type { Prng } from '../../../src/base/prng.js';
-import type { WaitQueueOwner, WaitQueues, Ticket } from '../../../src/service/waiting/wait-queues.js';
+import type { Ticket, Turn, WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import type { Party } from '../call.js';
 import { Hop } from '../hop.js';
 import type { Network } from '../network.js';
@@ -28,7 +28,7 @@ export class LineLink implements WaitQueueOwner {
   private readonly keeper: ReturnType<WaitQueues['open']>;
   private readonly there: Hop;
   private readonly back: Hop;
-  private readonly asked = new Set<(isTurn: boolean) => void>();
+  private readonly asked = new Set<(turn: Turn) => void>();
 
   constructor(deps: LineLinkDeps) {
     const { time, from, to, prng } = deps;
@@ -39,13 +39,13 @@ export class LineLink implements WaitQueueOwner {
     for (const { thread } of [from, to]) thread.whenEnded(() => this.break());
   }
 
-  untilTurn(ticket: Ticket): Promise<boolean> {
+  untilTurn(ticket: Ticket): Promise<Turn> {
     return new Promise((resolve) => {
       this.asked.add(resolve);
-      const answer = (isTurn: boolean): void =>
+      const answer = (turn: Turn): void =>
         this.send(this.back, () => {
           this.asked.delete(resolve);
-          resolve(isTurn);
+          resolve(turn);
         });
       this.send(this.there, () => void this.keeper.untilTurn(ticket).then(answer));
     });
@@ -71,7 +71,7 @@ export class LineLink implements WaitQueueOwner {
     to.thread.after(prng.between(1, MAX_NOTICE_MS), () => this.keeper.close());
     from.thread.after(prng.between(1, MAX_NOTICE_MS), () => {
       this.isOver = true;
-      for (const resolve of this.asked) resolve(false);
+      for (const resolve of this.asked) resolve('left');
     });
   }
 }

@@ -171,17 +171,17 @@ export class QueueClients {
   }
 
   private async consume(client: string, node: QueueNode): Promise<void> {
-    const take = async (): Promise<Finding<boolean>> => {
-      const hasElements = await node.hasElements();
+    const take = async (isPresent: boolean): Promise<Finding<boolean>> => {
+      const hasElements = isPresent || (await node.hasElements());
       if (hasElements !== true) return hasElements === false ? 'nothing' : 'unsure';
       const popped = await this.perform(client, node, { type: 'pop' });
       if (popped instanceof DcacheError) return popped.outcome === 'unknown' ? { result: false } : 'unsure';
       return popped === null ? 'nothing' : { result: true };
     };
     const waiting = { client, node, sinceMs: 0, turnOverMs: 0 };
-    const tryAfterWake = async (): Promise<Finding<boolean>> => {
+    const tryAfterWake = async (_key: Uint8Array, isPresent: boolean): Promise<Finding<boolean>> => {
       waiting.turnOverMs = Infinity;
-      const found = await take();
+      const found = await take(isPresent);
       if (found !== 'unsure') waiting.turnOverMs = this.world.time.nowMs;
       return found;
     };
@@ -189,7 +189,15 @@ export class QueueClients {
     const before = leader();
     const isServed = await node.run(() => {
       waiting.sinceMs = this.world.time.nowMs;
-      const wait = node.waits.begin({ keys: [QUEUE], kind: 'list', sinceMs: waiting.sinceMs, take: tryAfterWake });
+      // One worker behaves like the client of an earlier release.
+      const reserves = client === 'worker 1' ? undefined : 'pop';
+      const wait = node.waits.begin({
+        keys: [QUEUE],
+        kind: 'list',
+        sinceMs: waiting.sinceMs,
+        reserves,
+        take: tryAfterWake,
+      });
       this.waiting.add(waiting);
       if (this.prng.chance(1, 4)) {
         node.thread.after(this.prng.between(1, MAX_THINK_MS), () => {
@@ -211,7 +219,7 @@ export class QueueClients {
     const { time, trace } = this.world;
     const call = this.history.invoke(client, { key: 'queue', input }, time.nowMs);
     trace.record(time.nowMs, client, queueModel.describe(input, undefined), node.host, call.id);
-    const result = await (input.type === 'push' ? node.command('rpush', input.element) : node.command('lpop'));
+    const result = await (input.type === 'push' ? node.command('rpush', input.element) : node.command('blpop', '0'));
     trace.record(time.nowMs, client, 'returns', call.id, result instanceof DcacheError ? result.code : String(result));
     if (!(result instanceof DcacheError)) call.done(result, time.nowMs);
     else if (result.outcome === 'unknown') call.unknown(time.nowMs);

@@ -10,6 +10,7 @@ import { decodeReplies, encodeCommands } from '../../../src/redis/scripts/progra
 import { type WaitQueueOwner, WaitQueues } from '../../../src/service/waiting/wait-queues.js';
 import { Waits } from '../../../src/service/waiting/waits.js';
 import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { probeOf } from '../../../src/store/watch/reservations.js';
 import type { Life } from '../life.js';
 import type { SimThread } from '../thread.js';
 import type { QueueResult } from './queue-model.js';
@@ -65,9 +66,9 @@ export class QueueNode {
   }
 
   /** Undefined: it cannot be told now. */
-  async hasElements(): Promise<boolean | undefined> {
-    const reply = await this.ask({ type: 'inspect', key: QUEUE });
-    return reply instanceof DcacheError ? undefined : reply.type === 'inspect' && reply.found;
+  async hasElements(key = QUEUE): Promise<boolean | undefined> {
+    const reply = await this.ask(probeOf(key, 'list'));
+    return reply instanceof DcacheError ? undefined : reply.type === 'get' && reply.value !== null;
   }
 
   /** @param args behind the key */
@@ -80,8 +81,9 @@ export class QueueNode {
     assert(reply.type === 'transaction' && reply.encodedReply !== undefined, 'commands are answered with replies');
     const replies = decodeReplies(encodedReplyIn(reply));
     assert(typeof replies === 'object' && !('refused' in replies), 'a push or a pop is carried out');
-    const [first = '', element = ''] = replies.map(toLatin1).join('').split('\r\n');
+    const lines = replies.map(toLatin1).join('').split('\r\n');
+    const [first = '', element = ''] = [lines[0], lines.at(-2)];
     assert(!first.startsWith('-'), first);
-    return first.startsWith(':') ? Number(first.slice(1)) : first === '$-1' ? null : element.trimEnd();
+    return first.startsWith(':') ? Number(first.slice(1)) : first.endsWith('-1') ? null : element.trimEnd();
   }
 }

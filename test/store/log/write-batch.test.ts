@@ -65,9 +65,16 @@ test('bytes behind the batch are refused', () => {
   expect(() => decodeWriteBatch(Uint8Array.of(...bytes, 0))).toThrow(new MalformedBytes('1 bytes too many'));
 });
 
+test('only a batch with awaited keys has format 6', () => {
+  const plain = { timeMs: 1, memoryRules: undefined, readMarks: [], writes: [] };
+  const announcing = { ...plain, awaitedKeys: [Uint8Array.of(7)] };
+  expect([plain, announcing].map((each) => encodeWriteBatch(each)[1])).toEqual([3, 6]);
+  expect(decodeWriteBatch(encodeWriteBatch(announcing))).toEqual(announcing);
+});
+
 test('a format, kind, policy, lifetime or condition of a later version is refused by name', () => {
   const batch = (...bytes: number[]): Uint8Array => Uint8Array.of(ENTRY_KIND.writes, ...bytes);
-  expect(() => decodeWriteBatch(batch(6, 0, 0))).toThrow('write batch of format 6, this version reads 2 to 5');
+  expect(() => decodeWriteBatch(batch(7, 0, 0))).toThrow('write batch of format 7, this version reads 2 to 6');
   expect(() => decodeWriteBatch(batch(2, 0, 1, 5, 9))).toThrow('eviction policy of unknown kind 9');
   expect(() => decodeWriteBatch(batch(2, 0, 0, 0, 1, 99))).toThrow('write of unknown kind 99');
   expect(() => decodeWriteBatch(batch(2, 0, 0, 0, 1, 3, 1, 65, 9))).toThrow('lifetime of unknown kind 9');

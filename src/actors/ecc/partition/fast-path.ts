@@ -36,6 +36,7 @@ export class FastPath {
       const result = request.script.readsOnly ? this.tryCommand(request, this.nowMs) : undefined;
       return result && { type: 'transaction', replies: NO_REPLIES, encodedReply: result.encodedReply };
     }
+    if (this.deps.watch?.reservedMs(request.key) !== undefined) return undefined;
     if (request.type === 'inspect') return this.tryKey(request);
     const { key, hash } = request;
     if (hash?.type !== 'fields') return undefined;

@@ -18,8 +18,10 @@ import {
   type ScriptAnswer,
   type ScriptedTransaction,
 } from '../../../store/scripts.js';
+import { KeyReserved } from '../../../store/watch/reservations.js';
 import { LongScripts, tooManyChanges } from '../../data/long-scripts.js';
 import type { PendingRequest } from '../../data/pending-request.js';
+import { type ReservationWaits, waitedMsOf } from '../../data/reservation-waits.js';
 import type { Coordinator } from '../transactions/coordinator.js';
 import type { PartitionLocks } from '../transactions/partition-locks.js';
 import type { KeyedRequest } from './decisions.js';
@@ -28,6 +30,7 @@ import type { PartitionServiceDeps, Serving } from './partition-deps.js';
 /** The steps that scripts share with other requests (slow-path.ts). */
 interface Way {
   readonly locks: PartitionLocks;
+  readonly reservations: ReservationWaits;
   attempt(pending: PendingRequest): void;
   waitToAttempt(pending: PendingRequest): void;
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number): boolean;
@@ -140,9 +143,10 @@ export class PartitionScripts {
         );
       else {
         scripts.begin(read, wallMs, isHere, this.deps.features().collections);
-        answer = scripts.run(request.script, request.requests);
+        answer = scripts.run(request.script, request.requests, waitedMsOf(pending, this.deps.scheduler));
       }
     } catch (error) {
+      if (error instanceof KeyReserved) return this.way.reservations.park(pending, error.key);
       if (!(error instanceof KeyNeeded)) throw error;
       return this.isOwn(error.key) ? this.fetchPart(pending, error.part) : this.coordinator.submit(pending, request);
     }

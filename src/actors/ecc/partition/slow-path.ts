@@ -13,6 +13,7 @@ import { isMessage, isScripted, type ScriptedTransaction } from '../../../store/
 import type { WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { ReservationWaits } from '../../data/reservation-waits.js';
 import { BatchReads } from '../transactions/batch-reads.js';
 import { Coordinator } from '../transactions/coordinator.js';
 import { Participant } from '../transactions/participant.js';
@@ -34,6 +35,7 @@ export class SlowPath {
   readonly upkeep: PartitionMaintenance;
   readonly flushes: PartitionFlush;
   readonly locks: PartitionLocks;
+  readonly reservations: ReservationWaits;
   private readonly resolver: Resolver;
   private readonly participant: Participant;
   private readonly deps: PartitionServiceDeps;
@@ -61,6 +63,7 @@ export class SlowPath {
       { partition: deps, service, steps: this, locks, resolver, isRunning },
       batchReads,
     );
+    this.reservations = new ReservationWaits(deps.watch, scheduler, (pending) => this.attempt(pending));
     this.flushes = new PartitionFlush(deps, service, locks);
     this.scripts = new PartitionScripts(deps, service, this, coordinator);
     const attemptLater = (pending: PendingRequest): void => scheduler.nextIteration(() => this.attempt(pending));
@@ -137,6 +140,7 @@ export class SlowPath {
     if (!primary.serving || isHeldUp || (mayChange && this.service.isDraining)) return this.waitToAttempt(pending);
     if (isScripted(asked) && this.tryTransaction(pending, asked)) return;
     if (this.locks.holdsUp(pending, request)) return;
+    if (this.reservations.holdsUp(pending)) return;
     switch (request.type) {
       case 'scan':
         return this.scan(pending, request, hasFetched);

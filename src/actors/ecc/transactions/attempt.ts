@@ -38,6 +38,8 @@ export interface AttemptDeps {
   /** Makes random choices the same in each run of the programs. */
   readonly seed: number;
   readonly lockTimeoutMs: number;
+  /** See `ScriptEngine.run`. */
+  readonly waitedMs: number;
   /** Whether the sender of a program that is refused as too large sends it again as a staged batch. */
   readonly mayEscalate: boolean;
   readonly routes: PartitionRoutes;
@@ -172,7 +174,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     const answers: ScriptAnswer[] = [];
     engine.begin(this.keys.read, nowMs, undefined, true, this.remoteKeys());
     for (const { script, requests: declared } of requests) {
-      const answer = engine.run(script, declared);
+      const answer = engine.run(script, declared, this.deps.waitedMs);
       answers.push(answer);
       if (answer.isStopped) return { answers, writes: [] };
     }
@@ -198,6 +200,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       areTogether: (a, b) => this.areTogether(a, b),
       skewOf: (key) => this.skewOf(key),
       takersOf: (key) => this.keys.takersOf(key),
+      reservedMs: (key) => this.keys.reservedMs(key),
     };
   }
 

@@ -132,7 +132,13 @@ export class BatchReads {
     grant.batch?.add(key);
     if (grant.mode === 'write') holds?.onChanged(key);
     const { nowMs, mostBytes, horizonMs } = terms;
-    return snapshotOf(decisions, key, { nowMs, mostBytes, horizonMs, takers: watch?.takersOf(key) ?? 0 });
+    return snapshotOf(decisions, key, {
+      nowMs,
+      mostBytes,
+      horizonMs,
+      takers: watch?.takersOf(key) ?? 0,
+      reservedMs: watch?.reservedMs(key),
+    });
   }
 }
 

@@ -7,8 +7,10 @@ import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/e
 import { LIMITS } from '../../../base/limits.js';
 import { errorFields } from '../../../base/log.js';
 import { isLongScript, isStaged, noScripts, type ScriptedTransaction } from '../../../store/scripts.js';
+import { KeyReserved } from '../../../store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
+import { waitedMsOf } from '../../data/reservation-waits.js';
 import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import { Attempt, type AttemptDeps } from './attempt.js';
@@ -44,7 +46,7 @@ const TRANSIENT: readonly ErrorCode[] = [
 ];
 
 /** `separate` means that the programs must run one by one, because one of them may have caused a refusal. */
-type Next = 'done' | 'conflict' | 'unavailable' | 'locked' | 'separate';
+type Next = 'done' | 'conflict' | 'unavailable' | 'locked' | 'reserved' | 'separate';
 
 /** The programs of one kind, which do not wait for those of the other. */
 interface Lane {
@@ -113,10 +115,10 @@ export class Coordinator {
       lane.waitingForSlot.shift()?.();
       if (next === 'separate') for (const queued of batch) await this.complete(lane, [queued]);
       if (next === 'separate' || next === 'done') return;
-      if (next === 'locked') {
+      if (next === 'locked' || next === 'reserved') {
         // The others of their queue may need no locked key.
         if (isQueued) return batch.forEach((queued) => void this.complete(lane, [queued], false));
-        await this.waitForBatch(batch);
+        await (next === 'locked' ? this.waitForBatch(batch) : this.waitForBlockedClients(batch, tries));
         continue;
       }
       transactions.metrics.counter('transactionAborts', { reason: next }).add();
@@ -136,6 +138,13 @@ export class Coordinator {
     this.lockedOut--;
   }
 
+  /** The programs hold no locks meanwhile, because those clients may need them (I56). */
+  private waitForBlockedClients(programs: readonly Queued[], tries: number): Promise<void> {
+    const { scheduler } = this.deps;
+    for (const { pending } of programs) pending.deferredAtMs ??= scheduler.nowMs();
+    return new Promise((resolve) => scheduler.after(Math.min(2 ** tries, BACKOFF_MS), resolve));
+  }
+
   private async attempt(batch: readonly Queued[], tries: number, horizonMs: number): Promise<Next> {
     const { scripts: engine, scheduler, logger, transactions } = this.deps;
     const { partition, epoch, routes, gate, metrics } = transactions;
@@ -153,6 +162,7 @@ export class Coordinator {
       homeKey: request.key,
       seed: (ageMs + partition * 2 ** 24) * 1024 + (this.lastSerial % 1024),
       lockTimeoutMs: Math.min(FIRST_LOCK_TIMEOUT_MS * 2 ** tries, LIMITS.defaultRequestTimeoutMs),
+      waitedMs: waitedMsOf(first.pending, scheduler),
       routes,
       engine,
       scheduler,
@@ -188,6 +198,7 @@ export class Coordinator {
         batch[i]?.pending.done({ type: 'transaction', replies: [], encodedReply });
       return 'done';
     } catch (error) {
+      if (error instanceof KeyReserved) return batch.length > 1 ? 'separate' : 'reserved';
       const failure = error instanceof Conflict ? undefined : asDcacheError(error);
       if (failure?.code === 'INTERNAL') logger.error(errorFields(error), 'a cross-partition transaction failed');
       if (mayBeCommitted && failure !== undefined && failure.outcome !== 'not-done') return failAll(batch, failure);

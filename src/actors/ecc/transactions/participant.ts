@@ -125,8 +125,9 @@ export class Participant {
       const mostBytes = response.length < MOST_UNASKED_BYTES ? UNASKED_BYTES[grant.mode] : 0;
       const takers = watch?.takersOf(key) ?? 0;
       const snapshot =
-        trySnapshotOfString(store, key, mostBytes, takers) ?? snapshotOf(decisions, key, { nowMs, mostBytes, takers });
-      writeSnapshot(response, snapshot, takers > 0 && this.deps.partition.features().stagedBatches);
+        trySnapshotOfString(store, key, mostBytes, takers) ??
+        snapshotOf(decisions, key, { nowMs, mostBytes, takers, reservedMs: watch?.reservedMs(key) });
+      writeSnapshot(response, snapshot, takers > 0 && this.deps.partition.features().reservations);
       const { version = 0, expiresAtMs = null } = snapshot ?? {};
       locks.table.add(grant, { key, version, expiresAtMs, changeIndex: this.lastChangeOf(key) });
       if (grant.mode === 'write') holds?.onChanged(key);
