@@ -1,6 +1,6 @@
 /** Imports a string that is too long for one request, as a sequence of patches that leave out its zeros. */
 import { bytesEqual, EMPTY_BYTES, presentLine } from '../../base/bytes.js';
-import { DcacheError } from '../../base/errors.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { groupsOf } from '../../base/groups.js';
 import type { Ask } from '../../service/ask.js';
 import { shownName } from '../../store/databases.js';
@@ -12,11 +12,22 @@ const BLOCK = new Uint8Array(16 * 1024);
 const GROWTH_BYTES = 1024 * 1024;
 const PATCHES_PER_REQUEST = 16;
 
-/** Each request requires that the key is as the previous one left it, so an evicted string is not continued from zeros. */
-export async function writeLongString(ask: Ask, key: Uint8Array, value: Uint8Array, lifetime: Lifetime): Promise<void> {
+/**
+ * Each request requires that the key is as the previous one left it, so an evicted string is not continued from zeros.
+ * After a failure the key is deleted, or the error says that it may be truncated.
+ * @param retry Runs an attempt, and may repeat it.
+ */
+export async function writeLongString(
+  ask: Ask,
+  key: Uint8Array,
+  value: Uint8Array,
+  lifetime: Lifetime,
+  retry = (attempt: () => Promise<void>): Promise<void> => attempt(),
+): Promise<void> {
   let unchanged: readonly SeenKey[] = [];
-  const write = async (requests: readonly KeyRequest[]): Promise<void> => {
-    const answer = await ask({ type: 'transaction', key, unchanged, requests });
+  const state = { mayHaveWritten: false };
+  const write = async (requests: readonly KeyRequest[], seen = unchanged): Promise<void> => {
+    const answer = await ask({ type: 'transaction', key, unchanged: seen, requests });
     if (answer.type !== 'transaction' || answer.replies === null)
       throw new DcacheError(
         'STORE_FULL',
@@ -27,14 +38,36 @@ export async function writeLongString(ask: Ask, key: Uint8Array, value: Uint8Arr
       if ('version' in reply) unchanged = [{ key, version: reply.version, expiresAtMs: null }];
     }
   };
-  await write([{ type: 'set', key, value: EMPTY_BYTES, lifetime: FOREVER, condition: ALWAYS, returnOld: false }]);
-  try {
+  const attempt = async (): Promise<void> => {
+    await write([{ type: 'set', key, value: EMPTY_BYTES, lifetime: FOREVER, condition: ALWAYS, returnOld: false }], []);
     for (const patches of groupsOf(patchesOf(key, value), PATCHES_PER_REQUEST, Infinity, () => 0)) await write(patches);
     await write([{ type: 'expire', key, lifetime }]);
+  };
+  try {
+    await retry(() =>
+      attempt().catch((error: unknown) => {
+        state.mayHaveWritten ||= unchanged.length > 0 || asDcacheError(error).outcome !== 'not-done';
+        throw error;
+      }),
+    );
   } catch (error) {
-    // The first failure is the one to report.
-    await write([{ type: 'delete', key, condition: ALWAYS }]).catch(() => undefined);
-    throw error;
+    const obstacle = state.mayHaveWritten ? await tryRemove(ask, key, unchanged) : undefined;
+    if (obstacle === undefined) throw error;
+    const { code, message } = asDcacheError(error);
+    const warning = `${presentLine(shownName(key))} may be truncated, and was not deleted (${obstacle})`;
+    throw new DcacheError(code, `${message}; ${warning}: delete it, or import it again`, { cause: error });
+  }
+}
+
+/** Deletes the key unless another client may have written it. Returns why it remains, or undefined if it is gone. */
+async function tryRemove(ask: Ask, key: Uint8Array, unchanged: readonly SeenKey[]): Promise<string | undefined> {
+  try {
+    if (unchanged.length > 0)
+      await ask({ type: 'transaction', key, unchanged, requests: [{ type: 'delete', key, condition: ALWAYS }] });
+    const answer = await ask({ type: 'inspect', key });
+    return answer.type === 'inspect' && !answer.found ? undefined : 'another client may have written it';
+  } catch (error) {
+    return asDcacheError(error).message;
   }
 }
 

@@ -53,9 +53,8 @@ export class RecordWriter {
     const fields = record.fields?.filter(({ expiresAtMs = Infinity }) => expiresAtMs > nowMs);
     if (endsAtMs <= nowMs || fields?.length === 0) return false;
     const lifetime = this.lifetimeOf(record);
-    await this.retries.run<unknown>(() =>
-      fields === undefined ? this.writeString(key, value, lifetime) : this.writeCollection(key, of, fields, lifetime),
-    );
+    if (fields === undefined) await this.writeString(key, value, lifetime);
+    else await this.retries.run(() => this.writeCollection(key, of, fields, lifetime));
     return true;
   }
 
@@ -69,8 +68,9 @@ export class RecordWriter {
   }
 
   private writeString(key: Buffer, value: Buffer, lifetime: Lifetime): Promise<unknown> {
-    if (value.length > LIMITS.maxValueBytes) return writeLongString(this.ask, key, value, lifetime);
-    return this.ask({ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false });
+    if (value.length > LIMITS.maxValueBytes)
+      return writeLongString(this.ask, key, value, lifetime, (attempt) => this.retries.run(attempt));
+    return this.retries.run(() => this.ask({ type: 'set', key, value, lifetime, condition: ALWAYS, returnOld: false }));
   }
 
   /** A collection that is evicted between two steps keeps only its later fields, so it is checked, and deleted then. */
