@@ -16,6 +16,8 @@ import { A, B, C, type Director, inBothModes, lifeOf, programOf, type Scenario, 
 
 /** It is shorter than any round trip, so that no entry goes unnoticed. */
 const TICK_MS = 0.1;
+/** Disk faults take long to simulate, so they strike only once in this many entries. */
+const DISK_STRIDE = 9;
 const LEAST_MEMORY_BYTES = minMemoryLimitBytes({ ...ECC.code, layout: ECC.layout });
 const SNAPSHOTTING_RAFT: Parameters = { ...CALM_RAFT, snapshots: { minLogBytes: 500, keptEntries: 0 } };
 
@@ -95,11 +97,12 @@ async function strikeAtEveryEntry(
   keys: readonly string[],
   victim: string,
   strike: () => Promise<unknown>,
+  stride = 1,
 ): Promise<void> {
   await sim.exec(...keys.flatMap((key) => [...advance(key, 1), `expire ${key}hash1 9000`]));
   let generation = await generationOf(sim, keys);
   const outcomes = new Set<number>();
-  for (let entries = 1; ; entries++) {
+  for (let entries = 1; ; entries += stride) {
     const { index } = logOf(sim, victim);
     const state = { isAcknowledged: false };
     const batch = sim
@@ -131,6 +134,20 @@ async function restartAll(sim: Director): Promise<void> {
   await sim.untilHealthy();
 }
 
+/** Makes a disk fail for a while. The restart afterwards shows what has reached it. */
+async function failDisk<Fault extends string>(
+  sim: Director,
+  disk: Record<NoInfer<Fault>, boolean>,
+  fault: Fault,
+): Promise<void> {
+  disk[fault] = true;
+  await sim.pass(400);
+  disk[fault] = false;
+  await sim.until('writes resume', async () => (await sim.exec(`incr ${B}other`)) !== undefined);
+  await sim.untilHealthy();
+  await restartAll(sim);
+}
+
 /** Sends a request as the Redis port does, whose clients have no deadline of their own. */
 function askPatiently(node: SimNode, request: KvRequest, timeoutMs: number): Promise<string> {
   const { dataThread, plane } = lifeOf(node);
@@ -151,6 +168,20 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
   'the power fails at every entry of a batch': [
     withJournals('always'),
     (sim) => strikeAtEveryEntry(sim, [A, B], B, () => restartAll(sim)),
+  ],
+  'a disk fills up during a batch': [
+    withJournals('always'),
+    (sim) =>
+      strikeAtEveryEntry(sim, [A, B], B, () => failDisk(sim, sim.plane(sim.primary(B)).disk, 'isFull'), DISK_STRIDE),
+  ],
+  'a disk hangs during a batch': [
+    withJournals('always'),
+    (sim) =>
+      strikeAtEveryEntry(sim, [A, B], B, () => failDisk(sim, sim.plane(sim.primary(B)).disk, 'isHung'), DISK_STRIDE),
+  ],
+  "the leader's disk hangs during a batch": [
+    CALM_RAFT,
+    (sim) => strikeAtEveryEntry(sim, [A], A, () => failDisk(sim, sim.leader.disk, 'isHung'), DISK_STRIDE),
   ],
   'the leader crashes at every entry of a batch': [
     CALM_RAFT,

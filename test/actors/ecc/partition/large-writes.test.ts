@@ -1,12 +1,12 @@
 /** Tests partial updates of a large value, which are written in pieces as a set of the whole value. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
-import type { KvRequest } from '../../../../src/store/requests.js';
+import type { KeyRequest, KvRequest } from '../../../../src/store/requests.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
 
 const LARGE = 'v'.repeat(3 * LIMITS.valuePieceBytes);
 const APPEND: KvRequest = { type: 'append', key: bytes('k'), value: bytes('end') };
-const OVERWRITE: KvRequest = { type: 'overwrite', key: bytes('k'), offset: 5, value: bytes('new') };
+const OVERWRITE: KeyRequest = { type: 'overwrite', key: bytes('k'), offset: 5, value: bytes('new') };
 
 let served: ServedPartition;
 
@@ -45,6 +45,22 @@ test('what others write to the key meanwhile is there as well', async () => {
   await written(append);
   expect(append.outcome).toMatchObject({ type: 'append', valueBytes: 8 });
   expect(value()).toBe('smallend');
+});
+
+test('an append does not starve beside a client that changes the value in every event-loop iteration', async () => {
+  const append = served.execute(APPEND);
+  const patches: Tracked[] = [];
+  const patch = (): void => {
+    served.commit();
+    if (append.outcome !== undefined || patches.length === 30) return;
+    patches.push(served.execute({ type: 'transaction', key: bytes('k'), unchanged: [], requests: [OVERWRITE] }));
+    served.scheduler.nextIteration(patch);
+  };
+  patch();
+  await written(append);
+  expect(patches.length).toBeLessThan(30);
+  for (const { outcome } of patches) expect(outcome).toMatchObject({ replies: [{ type: 'overwrite' }] });
+  expect(value() === `vvvvvnew${LARGE.slice(8)}end`).toBe(true);
 });
 
 test('the part lies where it was asked for, over the ends of pieces and of the value', async () => {
