@@ -85,6 +85,13 @@ module.exports = {
       from: { path: '^src/', pathNot: '^src/grpc/' },
       to: { path: '^src/grpc/generated/' },
     },
+    {
+      name: 'fallbacks-have-one-entry-point',
+      severity: 'error',
+      comment: 'The routes for older clusters and for a full store are reached only through their index.',
+      from: { path: '^src/', pathNot: '^src/redis/fallback/' },
+      to: { path: '^src/redis/fallback/', pathNot: '/index\\.ts$' },
+    },
     { name: 'not-to-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
     { name: 'src-does-not-import-test', severity: 'error', from: { path: '^src/' }, to: { path: '^test/' } },
     {

@@ -6,7 +6,7 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { fromLatin1 } from '../../base/bytes.js';
 import type { Ask } from '../../service/ask.js';
 import type { Script } from '../../store/requests.js';
-import { mayFreeMemory, runInSteps, splitsInBulkLoad } from '../fallback/index.js';
+import { retryCommandAtFullStore, runInSteps } from '../fallback/index.js';
 import type { Protocol, Reply } from '../resp/replies.js';
 import {
   type CommandList,
@@ -17,13 +17,13 @@ import {
 } from '../scripts/program.js';
 import type { QueuedCommand, RedisClient } from '../server/redis-client.js';
 import type { BatchedCall } from './command-batch.js';
-import { replyIn, TooLargeForOneStep, YIELDED } from './command-reply.js';
+import { replyIn, YIELDED } from './command-reply.js';
 import type { Command } from './command.js';
 import { runDirect } from './direct-command.js';
 import { checkElementSizes } from './element-size.js';
 import { LoneCommand } from './lone-command.js';
 import { isStoreFull, isTooLarge, tryOneStep } from './program-request.js';
-import { askStaged, NoMemoryToStage } from './staged-request.js';
+import { askStaged } from './staged-request.js';
 import { argumentBytes, elementsAmong, needsStaging } from './unit-size.js';
 import type { AccessKind } from './write-order.js';
 
@@ -116,11 +116,7 @@ export class CommandCall implements BatchedCall {
         : this.replyOf(await askStaged(client, ask, keys, this.list, this.kind === 'read'));
     } catch (error) {
       if (!isStoreFull(error)) throw error;
-      if (!mayFreeMemory(command) && !(error instanceof NoMemoryToStage && splitsInBulkLoad(client, { command, args })))
-        throw error;
-      return this.withoutStaging(ask).catch((next: unknown) => {
-        throw next instanceof TooLargeForOneStep ? error : next;
-      });
+      return retryCommandAtFullStore(client, { command, args }, () => this.withoutStaging(ask), error);
     }
   }
 

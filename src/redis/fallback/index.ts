@@ -8,8 +8,9 @@
  */
 export { mayFreeMemory, runInSteps } from './command-in-steps.js';
 export { countFallback } from './count-fallback.js';
-export { isAtomicWithoutStaging, runAsPipeline, splitsInBulkLoad, tryBulkLoad } from './pipeline.js';
-export { askCommands, askWithRetries, possibleRetries, type Retries, retryAtFullStore } from './program-retries.js';
+export { retryAtFullStore, retryCommandAtFullStore } from './full-store.js';
+export { isAtomicWithoutStaging, runAsPipeline, tryBulkLoad } from './pipeline.js';
+export { askCommands, askWithRetries, possibleRetries, type Retries } from './program-retries.js';
 export { putCollection } from './put-collection.js';
 export { A_STEP, type Removal, removingCommand } from './removal-in-steps.js';
 export { scatterGather } from './scatter-gather.js';

@@ -14,8 +14,7 @@ import { atomicLimit } from '../../store/atomic-limit.js';
 import { requestBytes } from '../../store/request-sizes.js';
 import type { Script } from '../../store/requests.js';
 import { asLongProgram, isLongScript } from '../../store/scripts.js';
-import { askProgram, isStoreFull, isTooLarge, requestFor } from '../exec/program-request.js';
-import { NoMemoryToStage } from '../exec/staged-request.js';
+import { askProgram, requestFor } from '../exec/program-request.js';
 import {
   type CommandReplies,
   decodeReplies,
@@ -25,10 +24,8 @@ import {
   NEEDS_SLICING,
   withDeliveryLimit,
 } from '../scripts/program.js';
-import type { RedisClient } from '../server/redis-client.js';
-import { countFallback } from './count-fallback.js';
 
-const FIRST_DELIVERY_LIMIT = 16_384;
+export const FIRST_DELIVERY_LIMIT = 16_384;
 const SHRINK_FACTOR = 4;
 
 export interface Retries {
@@ -145,29 +142,4 @@ export async function askCommands(
       return { replies: 'tooLarge', limit: Infinity };
     throw error;
   }
-}
-
-/**
- * Retries a program that was refused for lack of memory. Time slicing needs no memory for staging, and a delivery limit
- * lets a consumer free some. Throws `refusal` if neither helps.
- */
-export async function retryAtFullStore(
-  client: RedisClient,
-  ask: Ask,
-  keys: readonly Uint8Array[],
-  script: Script,
-  retries: Retries,
-  refusal: DcacheError,
-): Promise<Uint8Array> {
-  const isSliced = refusal instanceof NoMemoryToStage;
-  const fitsRequest =
-    keys.length <= LIMITS.maxTransactionRequests && script.program.length <= LIMITS.maxTransactionBytes;
-  if (!fitsRequest || !(isSliced ? retries.maySlice : retries.mayLimit)) throw refusal;
-  const first = { isSliced, limit: isSliced ? Infinity : FIRST_DELIVERY_LIMIT, refusal };
-  const { encodedReply, limit } = await askWithRetries(ask, keys, script, retries, first).catch((error: unknown) => {
-    throw isTooLarge(error) || isStoreFull(error) ? refusal : error;
-  });
-  if (isTooMuch(encodedReply)) throw refusal;
-  if (limit !== Infinity) countFallback(client, 'elements');
-  return encodedReply;
 }

@@ -1,7 +1,8 @@
 /**
  * Runs programs in a cluster below version 10, which has no staged batches. A program that exceeds one step is refused,
  * unless it traverses many items or meets a large value. Then it runs again as a long script: in time slices, with
- * effects that must fit one log entry (docs/internals/replication.md, I27).
+ * effects that must fit one log entry (docs/internals/replication.md, I27). In later versions only a full store
+ * needs long scripts, and only ../fallback/ sends them.
  */
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
