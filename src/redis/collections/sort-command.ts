@@ -9,7 +9,7 @@ import { databaseOf, keyIn } from '../../store/databases.js';
 import type { Keyspace } from '../../store/keyspace.js';
 import { List } from '../../types/list.js';
 import { SortedSet } from '../../types/sorted-set.js';
-import { listedKeyBuilder } from '../commands/script-commands.js';
+import { listedKeyBuilder } from '../commands/listed-scripts.js';
 import { executeAtomically } from '../exec/atomic-program.js';
 import { canBeAtomic, spansPartitions } from '../exec/atomicity.js';
 import {

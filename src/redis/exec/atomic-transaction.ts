@@ -4,14 +4,9 @@ import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import type { Ask } from '../../service/ask.js';
-import {
-  type ListedCall,
-  listedEval,
-  listedKeyBuilder,
-  type ListedKeys,
-  listKeys,
-  publishAndReply,
-} from '../commands/script-commands.js';
+import { type ListedCall, listedEval, listedKeyBuilder } from '../commands/listed-scripts.js';
+import type { ListedKeys } from '../commands/script-call.js';
+import { listKeys, publishAndReply } from '../commands/script-execution.js';
 import { type Retries, retriesFor } from '../fallback/index.js';
 import { failureReply } from '../resp/error-replies.js';
 import { isWritten, type Reply } from '../resp/replies.js';
