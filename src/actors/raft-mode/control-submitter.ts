@@ -1,0 +1,72 @@
+/** Submits proposals, read-index requests and the applied index to the control side, with backpressure. */
+import type { ControlRequests } from '../control/control-options.js';
+import type { Scheduler } from '../runtime/scheduler.js';
+import type { StateMachine } from './state-machine.js';
+import type { Proposal } from './write-path.js';
+
+/** The maximum delay before the applied index is reported to the control side. */
+const REPORT_MS = 5;
+
+/**
+ * The maximum number of batches that the control side has not taken yet. If it stalls, for example on a slow disk,
+ * further requests wait here, where they can time out with the definite outcome that they were not applied.
+ */
+const MAX_UNTAKEN = 32;
+
+export interface ControlSubmitterDeps {
+  readonly scheduler: Scheduler;
+  readonly stateMachine: StateMachine;
+  /** Submits requests to the control side, which calls `onTaken` once it has handled them. */
+  submit(requests: ControlRequests, onTaken: () => void): void;
+}
+
+export class ControlSubmitter {
+  private readonly deps: ControlSubmitterDeps;
+  private readonly onSpace: () => void;
+  private reportedApplied = 0;
+  /** Set while a standalone report of the applied index is scheduled. */
+  private cancelReport: (() => void) | undefined;
+  /** The number of batches that the control side has not taken yet; at most MAX_UNTAKEN. */
+  private untaken = 0;
+
+  /** @param onSpace Called when `isFull` ceases to hold. */
+  constructor(deps: ControlSubmitterDeps, onSpace: () => void) {
+    this.deps = deps;
+    this.onSpace = onSpace;
+  }
+
+  get isFull(): boolean {
+    return this.untaken >= MAX_UNTAKEN;
+  }
+
+  /** Submits the requests of one event-loop iteration, which may be none, and reports the applied index. */
+  flush(proposals: readonly Proposal[], question: number | undefined): void {
+    if (proposals.length === 0 && question === undefined) return this.reportAppliedLater();
+    const applied = (this.reportedApplied = this.deps.stateMachine.appliedIndex);
+    this.submit({ proposals, reads: question === undefined ? [] : [question], applied });
+  }
+
+  submit(requests: ControlRequests): void {
+    this.untaken++;
+    this.deps.submit(requests, () => {
+      if (this.untaken-- === MAX_UNTAKEN) this.onSpace();
+    });
+  }
+
+  stop(): void {
+    this.cancelReport?.();
+  }
+
+  /** Nothing waits for the report, so it piggybacks on the next requests if they come soon. */
+  private reportAppliedLater(): void {
+    const { scheduler, stateMachine } = this.deps;
+    if (this.cancelReport !== undefined || stateMachine.appliedIndex === this.reportedApplied) return;
+    this.cancelReport = scheduler.after(REPORT_MS, () => {
+      this.cancelReport = undefined;
+      const applied = stateMachine.appliedIndex;
+      if (applied === this.reportedApplied || this.isFull) return;
+      this.reportedApplied = applied;
+      this.submit({ proposals: [], reads: [], applied });
+    });
+  }
+}

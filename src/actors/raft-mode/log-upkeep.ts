@@ -1,0 +1,108 @@
+/**
+ * Logs what only the leader knows: its clock, which decides expiry (docs/internals/replication.md, I2), and its memory
+ * rules. They go into the header of each batch, or into a maintenance entry if no client writes.
+ */
+import type { ClusterView } from '../../cluster/view.js';
+import { featuresOf } from '../../compat/features.js';
+import type { LogTime } from '../../store/log/log-clock.js';
+import type { LoggedWrite } from '../../store/log/logged-writes.js';
+import { type MemoryRules, sameRules } from '../../store/reclaim/memory-cap.js';
+import type { KvStore } from '../../store/store.js';
+import type { RaftModeClock } from './raft-mode-clock.js';
+import type { ReservedKeys } from './reserved-keys.js';
+import type { BatchHeader, Proposal, WritePath } from './write-path.js';
+
+/**
+ * The maintenance entry that this leader has proposed. No other is proposed until it is applied, since there is nothing
+ * new to decide and a lagging log should not grow further.
+ */
+interface MaintenanceInProgress {
+  readonly ticket: number;
+  /** The term of the view in which it was decided. It may be lost if the leader changes. */
+  readonly term: number;
+  /** Set once the entry is in the log. */
+  index: number | undefined;
+}
+
+export interface LogUpkeepDeps {
+  readonly store: KvStore;
+  readonly clock: RaftModeClock;
+  readonly writes: WritePath;
+  readonly reserved: ReservedKeys;
+  memoryRules(): MemoryRules;
+  view(): ClusterView | undefined;
+}
+
+export class LogUpkeep {
+  private readonly deps: LogUpkeepDeps;
+  private entry: MaintenanceInProgress | undefined;
+  /** The rules of the last batch, which the store may not have applied yet. */
+  private proposedRules: MemoryRules | undefined;
+
+  constructor(deps: LogUpkeepDeps) {
+    this.deps = deps;
+  }
+
+  get isInProgress(): boolean {
+    return this.entry !== undefined;
+  }
+
+  /** Returns a maintenance entry if one is due, or if there are recompressed values to log. */
+  maybePropose(now: LogTime, repacked: readonly LoggedWrite[] | undefined): Proposal | undefined {
+    const { store, clock, writes } = this.deps;
+    const isDue = clock.isEntryDue(now) || !sameRules(store.memoryRules, this.memoryRules);
+    if (!isDue && repacked === undefined) return undefined;
+    const proposal = writes.proposeUpkeep(this.batchHeader(now), repacked);
+    this.entry = { ticket: proposal.ticket, term: this.deps.view()?.term ?? 0, index: undefined };
+    return proposal;
+  }
+
+  onTerm(term: number): void {
+    if (term !== this.entry?.term) this.entry = undefined;
+  }
+
+  onProposed(ticket: number, index: number): void {
+    if (ticket === this.entry?.ticket) this.entry.index = index;
+  }
+
+  onNotProposed(ticket: number): void {
+    if (ticket === this.entry?.ticket) this.entry = undefined;
+  }
+
+  onApplied(index: number): void {
+    if (this.entry?.index !== undefined && this.entry.index <= index) this.entry = undefined;
+  }
+
+  /**
+   * All replicas must decide identically, so state that only this node knows is logged before any decision depends on
+   * it.
+   */
+  batchHeader({ timeMs, clockOffsetMs }: LogTime): BatchHeader {
+    const { store } = this.deps;
+    const { memoryRules } = this;
+    const isInForce =
+      sameRules(store.memoryRules, memoryRules) && sameRules(this.proposedRules ?? memoryRules, memoryRules);
+    this.proposedRules = memoryRules;
+    return {
+      timeMs,
+      clockOffsetMs,
+      memoryRules: isInForce ? undefined : memoryRules,
+      readMarks: store.takeReadMarks(),
+      awaitedKeys: this.deps.reserved.takeAnnouncements(),
+    };
+  }
+
+  /** The memory rules for all replicas, restricted to what all of their releases support. */
+  private get memoryRules(): MemoryRules {
+    const { maxBytes, policy } = this.deps.memoryRules();
+    const features = featuresOf(this.deps.view()?.clusterVersion);
+    return {
+      maxBytes,
+      policy: policy === 'volatile-lru' && !features.liveSettings ? 'ttl' : policy,
+      ...(features.largeValueRetention && policy === 'lru' && { keepsLarge: true }),
+      ...(features.collections && { knowsCollections: true }),
+      ...(features.smallRecords && { hasSmallRecords: true }),
+      ...(features.largeElements && { hasLargeElements: true }),
+    };
+  }
+}
