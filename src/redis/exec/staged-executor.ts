@@ -1,6 +1,6 @@
 /**
  * Executes the commands of a staged program, so that none takes long without a pause. A command with very many
- * arguments runs in chunks on the overlay, where nobody sees the states between them.
+ * arguments runs in chunks on the overlay, where no other request sees the states between them.
  */
 import { DcacheError } from '../../base/errors.js';
 import { finished, forEachPaced, ITEMS_A_PIECE, type Paced } from '../../base/paced.js';

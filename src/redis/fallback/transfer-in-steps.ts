@@ -43,7 +43,7 @@ export async function transferInSteps(
   let outdated: SeenKey | undefined;
   for (let tries = 0; tries < MAX_TRIES; tries++) {
     const source = await ask({ type: 'inspect', key: from });
-    // Somebody else has deleted it since it was copied: that came after.
+    // Another client has deleted the key since it was copied, which counts as a later write.
     if (source.type !== 'inspect' || !source.found) return outdated === undefined ? 'missing' : 'done';
     if (from.equals(to)) return replaces ? 'done' : 'occupied';
     const { version, expiresAtMs, valueBytes, fieldCount } = source;

@@ -364,7 +364,7 @@ export const STAGED_SCENARIOS: Record<string, Scenario> = {
       ];
       const work = async (run: (...lines: string[]) => Promise<unknown>, keys: readonly string[]): Promise<void> => {
         for (let i = 0; i < 10; i++)
-          sim.expect('I55: nobody starves', (await run(...keys.map((key) => `incr ${key}`))) !== undefined);
+          sim.expect('I55: no request starves', (await run(...keys.map((key) => `incr ${key}`))) !== undefined);
       };
       await Promise.all(
         orders.flatMap((keys) => [
