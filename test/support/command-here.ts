@@ -13,7 +13,7 @@ export interface CommandOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
   /** What is piped in. */
-  readonly input?: string | Buffer;
+  readonly input?: string | Buffer | Readable;
 }
 
 export interface CommandResult {
@@ -76,7 +76,7 @@ async function run(args: readonly string[], { env = {}, cwd, input = '' }: Comma
     ...[process, process.stdout, process.stderr].map(keepListeners),
     replace(process, 'argv', [process.execPath, DCACHE, ...args]),
     replace(process, 'env', { ...Object.fromEntries(inherited), ...env }),
-    replace(process, 'stdin', Readable.from([Buffer.from(input)])),
+    replace(process, 'stdin', input instanceof Readable ? input : Readable.from([Buffer.from(input)])),
     replace(process.stdout, 'write', stdout.write),
     replace(process.stderr, 'write', stderr.write),
     // oclif writes through the console, and vitest has one of its own.

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { Target } from '../../../src/cli/migrate/target.js';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
@@ -9,6 +10,7 @@ import { startRedisServers } from '../../../src/bench/rivals/redis.js';
 import { withClient } from '../../../src/cli/base-command.js';
 import { RecordWriter } from '../../../src/cli/records/record-writer.js';
 import { NEWER_SERVERS, needsServer } from '../../redis-clients/newer-servers.js';
+import { startUnhurried } from '../../redis-clients/redis-cluster.js';
 import { ENTRIES, rdbOf } from '../../redis/dump/rdb-samples.js';
 import { commandHere, type CommandResult } from '../../support/command-here.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
@@ -23,7 +25,7 @@ let cluster: ProcessCluster;
 let target: Redis;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start({ mode: 'ecc', nodes: 3 });
+  cluster = await startUnhurried({ mode: 'ecc', nodes: 3 });
   target = new Redis(`redis://${cluster.planOf('n1').redis}`);
 });
 
@@ -34,10 +36,14 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-const dcache = (args: readonly string[], input: string | Buffer = ''): Promise<CommandResult> =>
+const dcache = (args: readonly string[], input: string | Buffer | Readable = ''): Promise<CommandResult> =>
   commandHere(args, { env: { DCACHE_ENDPOINTS: cluster.endpoints.join(',') }, input });
 
-async function expectExit(exitCode: number, args: readonly string[], input?: string | Buffer): Promise<string> {
+async function expectExit(
+  exitCode: number,
+  args: readonly string[],
+  input?: string | Buffer | Readable,
+): Promise<string> {
   const result = await dcache(args, input);
   expect(result.exitCode, result.stdout + result.stderr).toBe(exitCode);
   return result.stdout + result.stderr;
@@ -261,19 +267,32 @@ test('a hash that is evicted between two of its writes is deleted, and fails the
   expect(await target.exists('h')).toBe(0);
 });
 
-test('keys that are evicted meanwhile are counted and named, and fail unless that is allowed', async () => {
+/**
+ * Limits the memory once an import has written all its keys, and ends its input when some are evicted. An earlier
+ * limit would make writes wait for memory, which a slow machine does not reclaim before they are refused.
+ */
+async function* evictAfterWrites(rdb: Buffer, keys: number): AsyncGenerator<Buffer> {
+  yield rdb;
+  await expect.poll(() => target.dbsize(), POLL_OFTEN).toBe(keys);
   await run(target, ['config set maxmemory 24mb maxmemory-policy allkeys-lru']);
+  await expect.poll(() => target.dbsize(), POLL_OFTEN).toBeLessThan(keys - 20);
+  await run(target, ['config set maxmemory 0']);
+}
+
+test('keys that are evicted meanwhile are counted and named, and fail unless that is allowed', async () => {
   onTestFinished(async () => void (await run(target, ['config set maxmemory 0 maxmemory-policy noeviction'])));
   const keys = 1_500;
-  const file = fileOf(rdbOf(Array.from({ length: keys }, (_, i) => `\0\x04${keys + i}\x7f\xff${'v'.repeat(16_383)}`)));
-  const { omissions } = JSON.parse(await expectExit(6, ['restore', file, '--json'])) as {
+  const rdb = rdbOf(Array.from({ length: keys }, (_, i) => `\0\x04${keys + i}\x7f\xff${'v'.repeat(16_383)}`));
+  const input = (): Readable => Readable.from(evictAfterWrites(rdb, keys));
+  const { omissions } = JSON.parse(await expectExit(6, ['restore', '-', '--json'], input())) as {
     omissions: [{ kind: string; count: number; named: { key: string }[] }];
   };
   const [{ kind, count, named }] = omissions;
   expect([kind, named.length]).toEqual(['eviction', 20]);
   expect(count).toBeLessThanOrEqual(keys - (await target.dbsize()));
   expect(await target.exists(named.map(({ key }) => key))).toBe(0);
-  expect(await expectExit(0, ['kv', 'load', file, '--strict', '--allow', 'eviction'])).toContain('(eviction)');
+  await target.flushall();
+  expect(await expectExit(0, ['kv', 'load', '-', '--strict', '--allow', 'eviction'], input())).toContain('(eviction)');
 });
 
 test('a restore survives the death of a node', async () => {
