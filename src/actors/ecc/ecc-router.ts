@@ -179,9 +179,10 @@ export class EccRouter extends RequestRouter<EccRouterDeps> {
     const { request } = pending;
     const { length: partitions } = this.routes;
     const ask: Ask = (part) => this.send(part, Math.max(1, pending.deadlineMs - this.deps.scheduler.nowMs()), pending);
+    const isLate = (): boolean => this.deps.scheduler.nowMs() >= pending.deadlineMs - pending.timeoutMs / 2;
     try {
       if (request.type === 'count') pending.done(await countAll(partitions, ask, request));
-      else if (request.type === 'scan') pending.done(await scanAll(partitions, request, ask));
+      else if (request.type === 'scan') pending.done(await scanAll(partitions, request, ask, isLate));
       else if (request.type === 'flush') {
         pending.mayHaveApplied = true;
         pending.done(await flushAll(partitions, request, ask));
@@ -316,9 +317,15 @@ export async function flushAll(
 /**
  * Returns one page of a scan. It continues into the next partition while the page has space. With values it does so
  * only while the page is empty, because values already make a page large enough.
+ * @param isLate Returns whether the page must end, even if it is empty, because the request would otherwise time out.
  * @throws DcacheError INVALID_ARGUMENT for a cursor from another cluster.
  */
-export async function scanAll(partitions: number, request: ScanRequest, ask: Ask): Promise<ScanReply> {
+export async function scanAll(
+  partitions: number,
+  request: ScanRequest,
+  ask: Ask,
+  isLate = (): boolean => false,
+): Promise<ScanReply> {
   const entries: ScanEntry[] = [];
   let { partition, cursor } = openPosition(request.cursor, partitions);
   for (;;) {
@@ -331,7 +338,7 @@ export async function scanAll(partitions: number, request: ScanRequest, ask: Ask
     if (cursor.length === 0) partition++;
     if (partition >= partitions) return { type: 'scan', entries, cursor: EMPTY_BYTES };
     const isFull = entries.length >= request.limit || (cursor.length > 0 && entries.length > 0);
-    if (isFull || (request.withValues && entries.length > 0)) {
+    if (isFull || isLate() || (request.withValues && entries.length > 0)) {
       return { type: 'scan', entries, cursor: concatBytes([numberBytes(partition), cursor]) };
     }
   }

@@ -107,3 +107,17 @@ describe('flush', () => {
     await expect(flushAll(3, FLUSH, flushing([1]))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 });
+
+test('a scan without matches returns its cursor before the request times out', async () => {
+  let asked = 0;
+  const ask: Parameters<typeof scanAll>[2] = () =>
+    Promise.resolve({ type: 'scan', entries: [], cursor: Uint8Array.of(++asked) });
+  const none = new Uint8Array(0);
+  const page = await scanAll(
+    3,
+    { type: 'scan', prefix: none, cursor: none, limit: 10, withValues: false },
+    ask,
+    () => asked === 5,
+  );
+  expect(page).toEqual({ type: 'scan', entries: [], cursor: Uint8Array.of(0, 0, 5) });
+});
