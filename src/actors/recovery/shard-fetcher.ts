@@ -25,6 +25,13 @@ export interface ShardFetcherDeps {
 const REST_MS = 50;
 /** The duration of a round, after which the received shards may be stale. */
 const ROUND_MS = 200;
+/**
+ * Both times stretch with the latency of replies, by at most this factor. On congested links every round would otherwise
+ * ask all nodes and discard their late replies, which congests the links further.
+ */
+const MAX_STRETCH = 8;
+/** The number of requests whose start time is remembered beyond their round. */
+const TIMED_REQUESTS = 64;
 
 interface Question {
   readonly view: ShardSet;
@@ -40,6 +47,9 @@ export class ShardFetcher {
   private learners: readonly GroupMember[] = [];
   private readonly questions = new Map<number, Question>();
   private nextRequestId = 1;
+  private readonly startTimesMs = new Map<number, number>();
+  /** A moving average of the time until the first reply to a request. */
+  private latencyMs = 0;
   private stopped = false;
 
   constructor(deps: ShardFetcherDeps) {
@@ -67,6 +77,9 @@ export class ShardFetcher {
   }
 
   onReply(from: GroupMember, reply: ShardReply): void {
+    const startedAtMs = this.startTimesMs.get(reply.requestId);
+    this.startTimesMs.delete(reply.requestId);
+    if (startedAtMs !== undefined) this.latencyMs += (this.deps.scheduler.nowMs() - startedAtMs - this.latencyMs) / 4;
     const question = this.questions.get(reply.requestId);
     const isMember = this.others.some((member) => sameMember(member, from));
     if (question === undefined || (!isMember && !this.learners.some((member) => sameMember(member, from)))) return;
@@ -98,7 +111,9 @@ export class ShardFetcher {
     const { group, memory, scheduler } = this.deps;
     const requestId = this.nextRequestId++;
     const startedAtMs = scheduler.nowMs();
-    const deadlineMs = startedAtMs + ROUND_MS;
+    this.startTimesMs.set(requestId, startedAtMs).delete(requestId - TIMED_REQUESTS);
+    const stretch = Math.min(MAX_STRETCH, Math.max(1, (4 * this.latencyMs) / REST_MS));
+    const deadlineMs = startedAtMs + stretch * ROUND_MS;
     const waves = [this.others.slice(0, enough), this.others.slice(enough), this.learners].filter(isNotEmpty);
     let askedCount = 0;
     let nextWaveMs = startedAtMs;
@@ -115,7 +130,7 @@ export class ShardFetcher {
       const wave = waves.shift() ?? [];
       for (const { nodeId } of wave) this.deps.send(nodeId, { type: 'shard-request', group, requestId, stripe });
       askedCount += wave.length;
-      nextWaveMs = nowMs + REST_MS;
+      nextWaveMs = nowMs + stretch * REST_MS;
     };
     this.questions.set(requestId, question);
     // A shard of each other, of this node, and the result: from the question on, since the answers come when they do.
@@ -128,7 +143,8 @@ export class ShardFetcher {
         const result = await attempt();
         if (result !== undefined) return result;
         const nowMs = scheduler.nowMs();
-        const leftMs = deadlineMs - nowMs;
+        const isAnswered = waves.length === 0 && answers >= askedCount;
+        const leftMs = (isAnswered ? startedAtMs + ROUND_MS : deadlineMs) - nowMs;
         if (leftMs <= 0 || this.stopped) return undefined;
         if (answers >= askedCount || nowMs >= nextWaveMs) askNext(nowMs);
         const waitMs = waves.length > 0 ? Math.min(leftMs, nextWaveMs - nowMs) : leftMs;

@@ -201,6 +201,19 @@ describe('a rebuild', () => {
     expect(asked).toEqual([]);
   });
 
+  test('finishes although every reply takes longer than a first round', async () => {
+    const tracked = rebuild(1);
+    for (let round = 0; round < 5 && tracked.outcome === undefined; round++) {
+      await scheduler.settle();
+      const inFlight = asked.splice(0);
+      await scheduler.advance(300);
+      const later = asked.splice(0, Infinity, ...inFlight);
+      await answer(2);
+      asked.push(...later);
+    }
+    expect(tracked.outcome).toBe('done');
+  });
+
   test('asks the others as well when the first are slow, or have answered in vain', async () => {
     for (const [number, wait] of [
       [1, () => scheduler.advance(60)],
