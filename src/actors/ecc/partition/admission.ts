@@ -18,6 +18,11 @@ const NEWS_MS = 50;
  * Cleaning on other nodes, for example after deletes, also frees parity on that member.
  */
 const SETTLING_MS = 400;
+/**
+ * With `lru`, a write that has waited this long for eviction may use the slack. A node that has much to evict, as one
+ * that has just resynced, then slows writers down instead of refusing them.
+ */
+const EVICTION_LAG_MS = 500;
 /** The longest that a write waits for memory, even if more is being freed, since other writes take it. */
 const PATIENCE_MS = 3_000;
 /**
@@ -76,7 +81,7 @@ export class Admission {
     const own = this.afterReserve(request, knownCost ?? costOfWrite(primary.store, request, wallMs));
     const cost = own.bytes === 0 || extraBytes === 0 ? own : { ...own, bytes: own.bytes + extraBytes };
     const { bytes } = cost;
-    if (this.hasSpaceFor(cost)) return 'now';
+    if (this.hasSpaceFor(cost, nowMs - askedAtMs)) return 'now';
     if (bytes > this.deps.largestWriteBytes()) {
       return this.refuse(bytes, 'which is more than the limit allows for one value', 'split it over several keys');
     }
@@ -94,7 +99,7 @@ export class Admission {
    * for.
    */
   waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number, askedAtMs = sinceMs): boolean {
-    if (this.hasSpaceFor(cost)) return false;
+    if (this.hasSpaceFor(cost, nowMs - askedAtMs)) return false;
     this.deps.primary.memory.ask(cost.bytes, nowMs);
     this.deps.onWaiting();
     return !this.isFull(cost, sinceMs, askedAtMs, nowMs) && !this.isImpatient(cost.bytes, sinceMs, timeoutMs, nowMs);
@@ -114,9 +119,11 @@ export class Admission {
     return fits ? { bytes: cost.bytes, grows: false } : cost;
   }
 
-  private hasSpaceFor({ bytes, grows }: WriteCost): boolean {
-    const { allowanceBytes, pressure } = this.deps.primary.memory;
-    return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none'));
+  private hasSpaceFor({ bytes, grows }: WriteCost, waitedMs: number): boolean {
+    const { memory, store } = this.deps.primary;
+    const { allowanceBytes, pressure } = memory;
+    const mayUseSlack = pressure === 'relieving' && waitedMs >= EVICTION_LAG_MS && store.cap.policy === 'lru';
+    return bytes === 0 || (bytes <= allowanceBytes && (!grows || pressure === 'none' || mayUseSlack));
   }
 
   private isFull({ grows }: WriteCost, sinceMs: number, askedAtMs: number, nowMs: number): boolean {

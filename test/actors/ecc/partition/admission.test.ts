@@ -147,3 +147,18 @@ test('a large value waits longer for memory that is coming free than a small one
   expect([admit(SET, 4_000, LONG_MS), admit(large, 4_000, LONG_MS)]).toEqual(['STORE_FULL', 'wait']);
   expect(admit(large, 20_000, LONG_MS)).toBe('STORE_FULL');
 });
+
+test.each([
+  ['lru', 'now'],
+  ['noeviction', 'wait'],
+] as const)(
+  'with %s, the verdict on a write that fits the slack and has waited long for relief is "%s"',
+  (policy, verdict) => {
+    primary.store.cap.policy = policy;
+    primary.memory.allowanceBytes = LARGEST_BYTES;
+    primary.memory.pressure = 'relieving';
+    expect([admit(SET, 100), admit(SET, 1_000)]).toEqual(['wait', verdict]);
+    primary.memory.allowanceBytes = 0;
+    expect(admit(SET, 1_000)).toBe('wait');
+  },
+);
