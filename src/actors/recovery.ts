@@ -3,8 +3,8 @@
  * missing, owed or corrupt. Its parts (recovery/) fetch shards from the other members, perform degraded reads, rebuild
  * the segments of holders that stay down, sweep after a loss, and check stripes.
  *
- * Inputs: the segments that requests (`rebuild`) or learners (`onNeeded`) wait for, replies from other nodes, and each
- * new map.
+ * Inputs: the records that requests wait for (`hold`), the segments that maintenance (`rebuild`) or learners
+ * (`onNeeded`) wait for, replies from other nodes, and each new map.
  *
  * Outputs: shard requests and reports of suspect shards to other nodes, and segment bytes to its group's store. It
  * repairs that store in place, since a copy would double the memory.
@@ -12,15 +12,19 @@
 import type { DcacheError } from '../base/errors.js';
 import { errorFields } from '../base/log.js';
 import { sameMember, type Group, type GroupMember } from '../cluster/map/cluster-map.js';
+import { featuresOf } from '../compat/features.js';
 import type { ShardReply } from '../replication/messages.js';
 import type { Segment } from '../store/segments/segment.js';
 import type { GroupDeps } from './ecc/group-deps.js';
-import type { SegmentRebuilder } from './ecc/ports.js';
+import type { Rebuilder, RecordHold } from './ecc/ports.js';
 import type { LedPartition, Replica } from './ecc/replica.js';
 import { BackgroundRebuild } from './recovery/background-rebuild.js';
 import { DegradedReads, REBUILT_BYTES } from './recovery/degraded-reads.js';
 import { LossSweep } from './recovery/loss-sweep.js';
+import { RangeReads } from './recovery/range-reads.js';
 import type { RebuildPriority } from './recovery/rebuild-scheduler.js';
+import { RecordCache } from './recovery/record-cache.js';
+import { RecordReads } from './recovery/record-reads.js';
 import type { ScrubbedGroup } from './recovery/scrubber.js';
 import { SegmentSolver } from './recovery/segment-solver.js';
 import { StripeCheck } from './recovery/stripe-check.js';
@@ -31,8 +35,12 @@ export interface LedHere {
   primary(position: number): LedPartition | undefined;
 }
 
-export class Recovery implements SegmentRebuilder {
+export class Recovery implements Rebuilder {
   readonly scrubbed: ScrubbedGroup;
+  readonly ranges: RangeReads;
+  private readonly replica: Replica;
+  private readonly records: RecordReads;
+  private readonly recordCache: RecordCache;
   private readonly deps: GroupDeps;
   private readonly questions: ShardFetcher;
   private readonly reads: DegradedReads;
@@ -87,6 +95,20 @@ export class Recovery implements SegmentRebuilder {
       turns,
       logger,
     });
+    const rangeBytes = metrics.counter('degradedBytes', { from: 'range' });
+    const ranges = (this.ranges = new RangeReads({
+      self: spec.self,
+      group: id,
+      code: codec.code,
+      replica,
+      scheduler,
+      send: (to, message) => deps.links.send(to, message),
+      isSupported: () => featuresOf(deps.clusterVersion()).rangeReads,
+      onReceived: (bytes) => rangeBytes.add(bytes),
+    }));
+    const cache = (this.recordCache = new RecordCache(memory));
+    this.records = new RecordReads({ replica, ranges, segments: reads, cache, memory, scheduler, metrics, logger });
+    this.replica = replica;
     this.questions = questions;
     this.reads = reads;
     this.scrubbed = {
@@ -124,6 +146,10 @@ export class Recovery implements SegmentRebuilder {
     return this.reads.rebuild(position, numbers, priority);
   }
 
+  hold(position: number): RecordHold {
+    return this.records.hold(position);
+  }
+
   /**
    * Rebuilds a segment that a learner needs and whose bytes are not local. The store repeats the call as long as they
    * are missing.
@@ -132,6 +158,8 @@ export class Recovery implements SegmentRebuilder {
     const name = `${position}/${number}`;
     if (this.needed.has(name)) return;
     this.needed.add(name);
+    const segment = this.replica.state(position)?.store.table.maybe(number);
+    if (segment !== undefined) this.reads.cache.awaited.add(segment);
     this.rebuild(position, [number], 'patient')
       .then(
         // At once: where memory is short the segment may be dropped again in the next turn.
@@ -141,7 +169,20 @@ export class Recovery implements SegmentRebuilder {
       .finally(() => this.needed.delete(name));
   }
 
+  /** Called when a learner has installed a segment. */
+  onTransferred(position: number, number: number): void {
+    const segment = this.replica.state(position)?.store.table.maybe(number);
+    if (segment !== undefined) this.reads.cache.awaited.delete(segment);
+  }
+
+  /** Drops cached segments as far as the node needs their memory. */
+  trimCache(): void {
+    this.reads.cache.makeSpace();
+  }
+
   onReply(from: GroupMember, reply: ShardReply): void {
+    const bytes = reply.data.reduce((sum, shard) => sum + shard.bytes.length, reply.parity?.bytes.length ?? 0);
+    this.deps.metrics.counter('degradedBytes', { from: 'segment' }).add(bytes);
     this.questions.onReply(from, reply);
   }
 
@@ -153,16 +194,24 @@ export class Recovery implements SegmentRebuilder {
   onMap(group: Group): void {
     this.group = group;
     this.questions.onMembers(othersInSync(group, this.deps.spec.self), group.joining);
+    this.ranges.onMap(group);
+    if (group.joining.length === 0) this.reads.cache.awaited.clear();
     this.sweep.onGroup(group);
   }
 
   upkeep(): void {
+    this.recordCache.onTime(this.deps.scheduler.nowMs());
+    this.reads.cache.forgetGone();
+    this.trimCache();
     this.background.tick();
     this.sweep.maybeRun();
   }
 
   stop(): void {
     this.questions.stop();
+    this.ranges.stop();
+    this.recordCache.clear();
+    this.reads.cache.forgetAll();
   }
 
   /**

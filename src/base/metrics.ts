@@ -162,6 +162,27 @@ export const METRICS = {
       'cluster map.',
     labels: [],
   },
+  degradedReads: {
+    type: 'counter',
+    name: 'dcache_degraded_reads_total',
+    help: 'Records decoded for requests, by source: a range of the other shards, or a segment that was rebuilt whole.',
+    labels: ['from'],
+    values: ['range', 'segment'],
+  },
+  degradedBytes: {
+    type: 'counter',
+    name: 'dcache_degraded_read_bytes_total',
+    help: 'Shard bytes received for decoding, as ranges or as whole segments. The latter include cleaning and resyncs.',
+    labels: ['from'],
+    values: ['range', 'segment'],
+  },
+  rangeReadFailures: {
+    type: 'counter',
+    name: 'dcache_range_read_failures_total',
+    help: 'Range reads that fell back to a whole rebuild, by reason: unavailable, or wrong (a shard is corrupt).',
+    labels: ['reason'],
+    values: ['unavailable', 'wrong'],
+  },
   rebuilds: {
     type: 'counter',
     name: 'dcache_rebuilds_total',

@@ -91,6 +91,8 @@ export const FEATURE_VERSIONS = {
   workers: 9,
   /** Large programs run as staged batches (docs/internals/staged-batches.md). */
   stagedBatches: 10,
+  /** Holders serve ranges of their shards, and resyncs carry line sums (actors/recovery/range-reads.ts). */
+  rangeReads: 10,
   /** Patches may extend a string beyond `LIMITS.maxValueBytes` (store/segments/extents.ts). */
   longStrings: 10,
   /** Lost groups may use the copies of removed nodes (cluster/loss/retained-plan.ts). */

@@ -10,7 +10,7 @@
 import { assertNever } from '../base/assert.js';
 import type { Group, GroupMember } from '../cluster/map/cluster-map.js';
 import type { DataReport } from '../cluster/leases/heartbeat.js';
-import type { Append, DataMessage, DataShard, ShardReply, TransferReleased } from './messages.js';
+import type { Append, DataMessage, DataShard, RecoveryMessage, ShardReply, TransferReleased } from './messages.js';
 import type { GroupHoldings } from './group-image.js';
 import { GroupRoles, type GroupRolesDeps } from './group-roles.js';
 import type { ParityShards } from './parity-shards.js';
@@ -18,7 +18,7 @@ import type { PartitionState } from './partition-state.js';
 import type { Primary } from './primary.js';
 import type { LearnerProgress } from './transfer-stream.js';
 
-type PartitionMessage = Exclude<DataMessage, { type: 'shard-request' | 'shard-reply' | 'shard-suspect' }>;
+type PartitionMessage = Exclude<DataMessage, RecoveryMessage>;
 type Shards = Pick<ShardReply, 'data' | 'parity'>;
 
 export class GroupReplica {

@@ -130,6 +130,7 @@ export class GroupRoles {
   private countMemory(): MemorySums {
     let heldBytes = (this.parity?.overheadBytes ?? 0) + this.retained.overheadBytes;
     let promisedBytes = 0;
+    let transientBytes = 0;
     for (const holding of this.holdings) {
       if (holding === undefined) continue;
       const state = holding.role === 'primary' ? holding.state : holding.receiver.state;
@@ -138,9 +139,18 @@ export class GroupRoles {
       const { index, table } = state.store;
       heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
       promisedBytes += table.openGrowthBytes;
+      transientBytes += state.log.heldBytes;
+      if (holding.role === 'primary') transientBytes += holding.primary.frameBytes;
+      // A data holder's grant ends when it becomes primary.
+      else if (this.parity === undefined) transientBytes += holding.receiver.promisedBytes;
       if (holding.role === 'primary') heldBytes += holding.primary.frameBytes;
     }
-    return { heldBytes, promisedBytes };
+    return {
+      heldBytes,
+      promisedBytes,
+      transientBytes,
+      isDegraded: this.group.inSync.length < this.group.holders.length,
+    };
   }
 
   /** The Raft index of this node's current join attempt, or 0 if there is none. */

@@ -5,7 +5,7 @@
  *   file      := frame(head) partition* batches* frame(contents) block*
  *   frame     := length(4 bytes) hash(4 bytes) payload, padded to a multiple of 8
  *   head      := format(1 byte) clusterId nodeId mapIndex group place logStart* life* (cutLife cutSerial)? numberOfPartitions
- *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte))*        as sent to a learner (transfer-codec.ts); facts of each sealed segment
+ *   partition := frame(begin (epoch entry)*) frame(facts isRaw(1 byte) [1 line-sums])*   as sent to a learner (transfer-codec.ts); facts of each sealed segment
  *   batches   := frame(count) frame(name reservedBytes bytes)*        the notes of staged batches, for each partition; formats 3 and 4
  *   contents  := kept:(number serial length checksum)* shards:(number hash (position checksum)*)* owed:(position number checksum)*
  *   block     := the bytes of each raw segment, each kept one and each shard, in that order
@@ -39,7 +39,15 @@ import {
 import { isBatchNote } from './notes.js';
 import type { LooseShard, OwedSegment } from './parity-shards.js';
 import { type KeptSegment, SegmentCandidates } from './reusable-segments.js';
-import { readBegin, readFacts, readList, writeBegin, writeFacts } from './transfer-codec.js';
+import {
+  readBegin,
+  readFacts,
+  readLineSums,
+  readList,
+  writeBegin,
+  writeFacts,
+  writeLineSums,
+} from './transfer-codec.js';
 import { openImages } from './transfer-stream.js';
 
 const FORMAT = 1;
@@ -214,6 +222,7 @@ function* encodePartition(
         records: recordsOf(number),
       });
       writer.uint8(isRaw ? 1 : 0);
+      if (!isRaw && segment.lineSums !== undefined) writeLineSums(writer.uint8(1), segment.lineSums);
     });
   }
 }
@@ -370,12 +379,15 @@ class ImageReader {
   private readSealed(store: PartitionStore): void {
     const reader = this.frame();
     const { facts, length, records } = readFacts(reader);
+    const isRaw = reader.uint8() !== 0;
+    // Before format 10 only zero padding follows, which its readers ignore.
+    const lineSums = reader.remaining > 0 && reader.uint8() === 1 ? readLineSums(reader, length) : undefined;
     const isIn =
       length === 0
         ? store.restoreSegment({ ...facts, bytes: EMPTY_BYTES })
-        : store.restoreFolded(facts, length, records);
+        : store.restoreFolded(facts, length, records, lineSums);
     if (!isIn) throw new MalformedBytes('a sealed segment is not what it says of itself');
-    if (reader.uint8() === 0 || length === 0) return;
+    if (!isRaw || length === 0) return;
     const { number, checksum } = facts;
     this.blocks.push(() => store.readBytes(number, (bytes) => this.readBlock(bytes, checksum)));
   }

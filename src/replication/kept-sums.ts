@@ -10,6 +10,10 @@ export interface MemorySums {
   readonly heldBytes: number;
   /** The memory promised for open segments to grow and for entries to arrive and be applied. */
   readonly promisedBytes: number;
+  /** The part of both that is freed without reclamation: log entries, and what only a resync needs. */
+  readonly transientBytes?: number;
+  /** Whether a holder of the group is out of sync. */
+  readonly isDegraded?: boolean;
 }
 
 export class KeptSums {

@@ -13,6 +13,7 @@ import { assert, assertNever } from '../base/assert.js';
 import { type ByteReader, MalformedBytes } from '../base/byte-reader.js';
 import type { ByteWriter } from '../base/byte-writer.js';
 import { LIMITS } from '../base/limits.js';
+import { RANGE_BYTES, readRangeReply, readRangeRequest, writeRangeReply, writeRangeRequest } from './range-codec.js';
 import {
   beginBytes,
   BLOCK_BYTES,
@@ -25,6 +26,7 @@ import {
   readFacts,
   readIndexAfter,
   readKept,
+  readLineSums,
   readList,
   readPartition,
   readSegment,
@@ -33,6 +35,7 @@ import {
   writeBlock,
   writeFacts,
   writeKept,
+  writeLineSums,
   writePartition,
   writeSegment,
 } from './transfer-codec.js';
@@ -53,9 +56,13 @@ const KINDS = {
   'shard-suspect': 25,
   'transfer-kept': 20,
   'transfer-facts': 21,
+  'range-request': 29,
+  'range-reply': 30,
 } as const satisfies Readonly<Record<DataMessage['type'], number>>;
 /** A prefix that adds the durable or flushed index to the following message. */
 const WITH_DISK = 26;
+/** The kind of a TransferFacts that is followed by its line sums. */
+const FACTS_WITH_SUMS = 31;
 const TYPES = new Map(
   (Object.keys(KINDS) as readonly DataMessage['type'][]).map((type) => [KINDS[type] as number, type]),
 );
@@ -84,6 +91,10 @@ export function dataMessageBytes(message: DataMessage): number {
       return FIXED_BYTES + keptBytes(message);
     case 'shard-reply':
       return FIXED_BYTES + shardReplyBytes(message);
+    case 'range-request':
+      return FIXED_BYTES + message.ranges.length * RANGE_BYTES;
+    case 'range-reply':
+      return FIXED_BYTES + message.terms.byteLength;
     case 'append-reply':
     case 'transfer-taken':
     case 'transfer-verify':
@@ -100,7 +111,7 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
   const { type } = message;
   const onDisk = type === 'append' ? message.durableIndex : type === 'append-reply' ? message.flushedIndex : undefined;
   if (onDisk !== undefined) writer.uint8(WITH_DISK).varint(onDisk);
-  writer.uint8(KINDS[type]);
+  writer.uint8(type === 'transfer-facts' && message.lineSums !== undefined ? FACTS_WITH_SUMS : KINDS[type]);
   switch (message.type) {
     case 'append':
       return writeAppend(writer, message);
@@ -119,7 +130,8 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
     case 'transfer-kept':
       return writeKept(writer, message);
     case 'transfer-facts':
-      return writeFacts(writer, message);
+      writeFacts(writer, message);
+      return writeLineSums(writer, message.lineSums);
     case 'transfer-taken':
       writePartition(writer, message).varint(message.joinIndex);
       writer.varint(message.number).varint(message.index).float64(message.digest);
@@ -132,6 +144,10 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
       return;
     case 'shard-reply':
       return writeShardReply(writer, message);
+    case 'range-request':
+      return writeRangeRequest(writer, message);
+    case 'range-reply':
+      return writeRangeReply(writer, message);
     case 'shard-suspect':
       writer.varint(message.group).varint(message.stripe);
       return;
@@ -147,6 +163,10 @@ export function writeDataMessage(writer: ByteWriter, message: DataMessage): void
 export function readDataMessage(reader: ByteReader): DataMessage {
   const kind = reader.uint8();
   if (kind === WITH_DISK) return readWithDisk(reader);
+  if (kind === FACTS_WITH_SUMS) {
+    const facts = readFacts(reader);
+    return { ...facts, lineSums: readLineSums(reader, facts.length) };
+  }
   const type = TYPES.get(kind);
   switch (type) {
     case undefined:
@@ -190,6 +210,10 @@ export function readDataMessage(reader: ByteReader): DataMessage {
     }
     case 'shard-reply':
       return readShardReply(reader);
+    case 'range-request':
+      return readRangeRequest(reader);
+    case 'range-reply':
+      return readRangeReply(reader);
     case 'shard-suspect': {
       const group = reader.varint();
       return { type, group, stripe: reader.varint() };

@@ -119,6 +119,8 @@ export interface TransferFacts extends PartitionName {
    * For a learner that has the segment folded, the tag and location of each live record, in sequence. Otherwise empty.
    */
   readonly records: Int32Array;
+  /** The segment's line sums, for the same learners. They are sent from cluster version 10 on. */
+  readonly lineSums?: Uint16Array | undefined;
 }
 
 /**
@@ -207,6 +209,37 @@ export interface ShardReply {
   } | null;
 }
 
+/** The XOR of the same columns of some packets of a shard (recovery/range-code.ts). The unit is the 32-bit word. */
+export interface ShardRange {
+  readonly stripe: number;
+  /** The checksum of the segment, or `ParityContent.checksum`. A holder with another shard refuses the range. */
+  readonly checksum: number;
+  /** The set of packets. */
+  readonly mask: number;
+  readonly column: number;
+  readonly words: number;
+}
+
+/** Asks the holder of a shard position for the terms of range reads (I58). */
+export interface RangeRequest {
+  readonly type: 'range-request';
+  readonly group: number;
+  readonly requestId: number;
+  readonly position: number;
+  readonly ranges: readonly ShardRange[];
+}
+
+export interface RangeReply {
+  readonly type: 'range-reply';
+  readonly group: number;
+  readonly requestId: number;
+  /** For each range: 1, its margins and its words, or as many zeros if it is refused. */
+  readonly terms: Int32Array;
+}
+
+/** The messages that concern a group's shards instead of one partition. */
+export type RecoveryMessage = ShardRequest | ShardReply | ShardSuspect | RangeRequest | RangeReply;
+
 /**
  * Tells a node that its shards of this stripe were part of a wrong result, so one of them may be damaged. The node then
  * checks them itself.
@@ -233,9 +266,7 @@ export type DataMessage =
   | TransferTaken
   | TransferVerify
   | TransferReleased
-  | ShardRequest
-  | ShardReply
-  | ShardSuspect;
+  | RecoveryMessage;
 
 export function isBulk(message: DataMessage): message is BulkMessage {
   return message.type === 'transfer-segment' || message.type === 'shard-reply';
@@ -257,6 +288,8 @@ export function isKept(message: DataMessage): boolean {
     case 'shard-request':
     case 'shard-reply':
     case 'shard-suspect':
+    case 'range-request':
+    case 'range-reply':
       return false;
     default:
       return assertNever(message, 'data message');
@@ -286,6 +319,7 @@ export interface GroupPort {
 
 /** Returns whether the message is steady-state replication traffic, which triggers no timed work. */
 export function isRoutine(message: DataMessage): boolean {
+  if (message.type === 'range-request' || message.type === 'range-reply') return true;
   if (message.type === 'append') return message.askedBytes === 0;
   return message.type === 'append-reply' && message.status === 'matched' && message.pressure === 'none';
 }

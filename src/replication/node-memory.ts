@@ -13,6 +13,9 @@
  * never granted. The pool's idle memory does not count as held: it was used within the limit before, and is reused
  * first (store/segments/slab-pool.ts).
  *
+ * I59: decoded data, logs and transfer buffers are *transient*. They are held, but never count as a shortage, so no
+ * value is evicted or refused for them. In a full node they borrow the slack.
+ *
  * A limit that is lowered below the usage is a target (I48 d). The node then descends: it reclaims memory continuously,
  * and the limit of the invariant follows the usage down.
  */
@@ -59,6 +62,17 @@ const CALLED_SHARE = 1 / 2;
 const WARMER_SHARE = 4 / 5;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
+/**
+ * An outage also takes memory that cannot be attributed to it, such as partly used pool regions. Nothing
+ * is evicted for this share of the slack until it is over.
+ */
+const OUTAGE_SLACK_SHARE = 1 / 4;
+/**
+ * The share of the slack that cached segments leave free: `new` ones that are rebuilt for the cache, `kept` ones that
+ * are in it, those that are rebuilt `ahead` of a learner's stream, and those that are then `awaited` by it. The gaps
+ * keep one kind from displacing the next as soon as it is rebuilt.
+ */
+const FREE_SLACK_SHARES = { new: 7 / 8, kept: 5 / 8, ahead: 3 / 8, awaited: 1 / 8 } as const;
 
 interface Share {
   readonly reserveBytes: number;
@@ -104,6 +118,8 @@ export class NodeMemory {
   private share: Share;
   private users: readonly MemoryUser[] = [];
   private buffers = 0;
+  /** The pool memory of the segments that are only cached. */
+  private cached = 0;
   /** The memory that was requested and could not be granted. Reclamation continues until that much is free. */
   private wanted = 0;
   private canGain = true;
@@ -248,6 +264,17 @@ export class NodeMemory {
     this.buffers += bytes;
   }
 
+  /** Records that pool memory has become (positive) or ceased to be (negative) that of a cached segment. */
+  addCached(bytes: number): void {
+    this.cached += bytes;
+  }
+
+  /** Returns whether cached segments of this kind may take another `bytes`, or keep what they have. */
+  hasCacheSpace(kind: keyof typeof FREE_SLACK_SHARES, bytes = 0): boolean {
+    if (this.isDescending && kind !== 'awaited') return false;
+    return this.spareBytes - bytes >= Math.max(this.slackBytes * FREE_SLACK_SHARES[kind], this.wanted);
+  }
+
   /** The memory of all parity shards. */
   get parityBytes(): number {
     return this.users.reduce((bytes, user) => bytes + user.parityBytes, 0);
@@ -330,7 +357,9 @@ export class NodeMemory {
 
   /** The bytes that must be freed. */
   get missingBytes(): number {
-    const missing = Math.max(this.slackBytes, this.wanted) - this.spareBytes;
+    const { spareBytes, slackBytes: slack, wanted } = this;
+    const lackingSlack = slack - spareBytes - (spareBytes < slack ? this.transientBytes : 0);
+    const missing = wanted > 0 ? Math.max(lackingSlack, wanted - spareBytes) : lackingSlack;
     if (!this.isDescending) return Math.max(0, missing);
     const toTarget = missing + this.limitBytes - this.targetBytes;
     return Math.max(0, missing, Math.min(toTarget, DESCENT_UNITS * this.unitBytes));
@@ -362,7 +391,7 @@ export class NodeMemory {
     if (!hasGained) this.wanted = 0;
   }
 
-  /** Returns whether this many bytes of cached raw segments fit without forcing memory to be reclaimed for values. */
+  /** Returns whether this many bytes fit without using the slack. */
   hasSpareMemory(bytes: number): boolean {
     return this.spareBytes - bytes >= this.slackBytes;
   }
@@ -385,6 +414,17 @@ export class NodeMemory {
     if (askedBytes > this.freeBytes + promisedToIt) this.want(askedBytes);
     const target = Math.max(this.share.usualGrantBytes, askedBytes);
     return Math.floor(Math.min(target, promisedToIt + this.freeBytes));
+  }
+
+  private get transientBytes(): number {
+    let bytes = this.cached + this.buffers;
+    let isAnyDegraded = false;
+    for (const { sums } of this.users) {
+      const { transientBytes = 0, isDegraded = false } = sums.kept ?? sums.now;
+      bytes += transientBytes;
+      isAnyDegraded ||= isDegraded;
+    }
+    return isAnyDegraded && this.rules.policy !== 'noeviction' ? bytes + this.slackBytes * OUTAGE_SLACK_SHARE : bytes;
   }
 
   private get besideBytes(): number {

@@ -13,8 +13,9 @@
  * redundancy. For each position of a stripe, at most one segment is recorded or owed.
  */
 import { assert } from '../base/assert.js';
+import { NO_POSITIONS, type PositionSet, withPosition } from '../erasure/erasure-code.js';
 import type { ErasureCodec } from '../erasure/erasure-codec.js';
-import { hashBytes } from '../store/segments/byte-hash.js';
+import { avalanche, hashBytes } from '../store/segments/byte-hash.js';
 import type { SegmentLayout } from '../store/segments/layout.js';
 import type { PartitionStore } from '../store/segments/partition-store.js';
 import type { SegmentImage } from '../store/segments/segment-table.js';
@@ -37,6 +38,17 @@ export interface LooseShard {
 export interface LooseShards {
   readonly shards: readonly LooseShard[];
   readonly owed: readonly OwedSegment[];
+}
+
+/** A parity shard as range reads use it. It is borrowed until the next fold or unfold. */
+export interface ParityContent {
+  readonly words: Int32Array;
+  readonly sizeBytes: number;
+  readonly positions: PositionSet;
+  /** The checksum of each folded segment, by data position. */
+  readonly checksums: ReadonlyMap<number, number>;
+  /** A digest of `checksums`, which is equal for the parity shards that have the same segments. */
+  readonly checksum: number;
 }
 
 interface ParityStripe {
@@ -213,6 +225,19 @@ export class ParityShards {
     return this.stripes.get(number)?.block.bytes;
   }
 
+  contentOf(number: number): ParityContent | undefined {
+    const stripe = this.stripes.get(number);
+    if (stripe === undefined) return undefined;
+    const { block, checksums } = stripe;
+    let positions = NO_POSITIONS;
+    let checksum = 0;
+    checksums.forEach((ofSegment, position) => {
+      positions = withPosition(positions, position);
+      checksum ^= avalanche(ofSegment ^ avalanche(position + 1));
+    });
+    return { words: block.words, sizeBytes: block.bytes.length, positions, checksums, checksum };
+  }
+
   /** The segments of a data position that are folded in, in order of number. */
   listings(position: number): SegmentListing[] {
     const found: SegmentListing[] = [];
@@ -373,7 +398,10 @@ export class ParityFolds {
 
   /** Folds a sealed segment whose checksum has been verified in this event-loop iteration. */
   foldIntact(store: PartitionStore, number: number): void {
-    const { bytes, length, checksum } = store.table.get(number);
+    const segment = store.table.get(number);
+    const { bytes, length, checksum } = segment;
+    // Range reads are verified against these once the bytes are dropped (I58).
+    if (segment.lineSums === undefined) store.table.noteBytes(segment);
     this.shards.fold(this.position, number, bytes.subarray(0, length), checksum);
   }
 

@@ -411,7 +411,7 @@ export class Primary {
     if (learners.isEmpty) return state.log.dropThrough(this.commitIndex);
     if (newest !== undefined) {
       const header = (): EntryHeader => withAllNotes(newest.header(), newest.notes);
-      learners.cut(this.delaysResync ? undefined : header, !memory.isShort, nowMs);
+      learners.cut(this.delaysResync ? undefined : header, memory.hasCacheSpace('ahead'), nowMs);
     }
     for (const peer of learners.open()) sender.sendTo(peer, this.epoch, nowMs);
     this.maybeCommit();

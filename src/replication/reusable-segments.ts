@@ -110,9 +110,13 @@ export class ReusableShards {
     for (const { decide } of this.heard.values()) decide([]);
   }
 
-  private restore(position: number, store: PartitionStore, { facts, length, records }: TransferFacts): boolean {
+  private restore(
+    position: number,
+    store: PartitionStore,
+    { facts, length, records, lineSums }: TransferFacts,
+  ): boolean {
     if (!this.shards.has(position, facts.number, facts.checksum)) return false;
-    return store.restoreFolded(facts, length, records);
+    return store.restoreFolded(facts, length, records, lineSums);
   }
 }
 

@@ -10,6 +10,7 @@ import type { PartitionName } from '../cluster/map/cluster-map.js';
 import { hashWords } from '../store/segments/byte-hash.js';
 import type { HeadlessFragment } from '../store/segments/fragments.js';
 import { MAX_SEGMENTS, SPAN_BYTES, STANDARD_LAYOUT } from '../store/segments/layout.js';
+import { lineCount } from '../store/segments/line-sums.js';
 import type { SegmentFacts, SegmentImage } from '../store/segments/segment-table.js';
 import type { SegmentListing, TransferBegin, TransferFacts, TransferKept, TransferSegment } from './messages.js';
 
@@ -174,8 +175,15 @@ export function readKept(reader: ByteReader): TransferKept {
   return { type: 'transfer-kept', ...name, joinIndex, form, numbers };
 }
 
-export function factsBytes({ facts, records }: TransferFacts): number {
-  return FACTS_BYTES + facts.live.length + facts.touched.length + BLOCK_BYTES + records.byteLength;
+export function factsBytes({ facts, records, lineSums }: TransferFacts): number {
+  return (
+    FACTS_BYTES +
+    facts.live.length +
+    facts.touched.length +
+    BLOCK_BYTES +
+    records.byteLength +
+    (lineSums?.byteLength ?? 0)
+  );
 }
 
 export function writeFacts(writer: ByteWriter, message: TransferFacts): void {
@@ -199,6 +207,15 @@ export function readFacts(reader: ByteReader): TransferFacts {
   // A copy: what was received may lie at any multiple of its unit.
   const records = new Int32Array(new Uint8Array(block).buffer);
   return { type: 'transfer-facts', ...name, joinIndex, index, facts, length, records };
+}
+
+export function writeLineSums(writer: ByteWriter, sums: Uint16Array | undefined): void {
+  if (sums !== undefined) writer.raw(new Uint8Array(sums.buffer, sums.byteOffset, sums.byteLength));
+}
+
+/** Returns a copy of the line sums of a segment of `length` bytes. */
+export function readLineSums(reader: ByteReader, length: number): Uint16Array {
+  return new Uint16Array(new Uint8Array(reader.raw(2 * lineCount(length))).buffer);
 }
 
 function readListing(reader: ByteReader): SegmentListing {

@@ -36,8 +36,11 @@ export interface TransferPaceOptions {
 export interface StreamFlow {
   /** Whether a segment may be cut now. */
   mayCut(nowMs: number): boolean;
-  /** Records that a segment that takes `bytes` on the link has been cut. */
-  onCut(bytes: number): void;
+  /**
+   * Records that a segment of `bytes` has been cut. One that the learner has kept takes few `linkBytes`, and only those
+   * count towards the rates. It fills the window all the same, because verifying and indexing it takes as long.
+   */
+  onCut(bytes: number, linkBytes?: number): void;
   /** Records that the learner has installed a segment sent at `sentAtMs`. */
   onTaken(bytes: number, sentAtMs: number, nowMs: number): void;
   /** Releases the stream's in-flight bytes when it has finished or broken. Idempotent. */
@@ -80,11 +83,11 @@ export class TransferPace {
         (inProgress === 0 || window.hasSpace) &&
         buckets.every((bucket) => bucket.hasAny(nowMs)) &&
         this.options.backlogBytes(to) < MAX_BACKLOG_BYTES,
-      onCut: (bytes) => {
+      onCut: (bytes, linkBytes = bytes) => {
         inProgress += bytes;
         this.turn.bytes += bytes;
         window.onCut(bytes);
-        for (const bucket of buckets) bucket.take(bytes);
+        for (const bucket of buckets) bucket.take(linkBytes);
       },
       onTaken: (bytes, sentAtMs, nowMs) => {
         inProgress -= bytes;
@@ -244,7 +247,7 @@ export class TransferWindow {
     this.inProgress += bytes;
   }
 
-  /** Records that the learner has installed a segment that took `bytes` on the link and was sent at `sentAtMs`. */
+  /** Records that the learner has installed a segment of `bytes` that was sent at `sentAtMs`. */
   onTaken(bytes: number, sentAtMs: number, nowMs: number): void {
     this.inProgress -= bytes;
     const tookMs = nowMs - sentAtMs;

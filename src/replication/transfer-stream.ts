@@ -46,8 +46,6 @@ interface Listed {
 interface Cut {
   /** The send time, or undefined while the cut waits for its index to be committed. */
   sentAtMs: number | undefined;
-  /** The approximate size on the link. */
-  readonly linkBytes: number;
   readonly length: number;
   readonly isKept: boolean;
   readonly unpin: () => void;
@@ -297,11 +295,14 @@ export class TransferStream {
       linkBytes += length;
     } else {
       const records = keptAs === 'folded' ? store.liveRecords(number) : new Int32Array(0);
-      this.hold({ type: 'transfer-facts', ...name, joinIndex, index, facts: factsOf(segment), length, records });
+      if (keptAs === 'folded' && segment.lineSums === undefined) store.table.noteBytes(segment);
+      const lineSums = keptAs === 'folded' ? segment.lineSums : undefined;
+      const facts = factsOf(segment);
+      this.hold({ type: 'transfer-facts', ...name, joinIndex, index, facts, length, records, lineSums });
       linkBytes += records.byteLength;
     }
-    this.untaken.set(number, { sentAtMs: undefined, linkBytes, length, isKept: keptAs !== undefined, unpin });
-    this.flow.onCut(linkBytes);
+    this.untaken.set(number, { sentAtMs: undefined, length, isKept: keptAs !== undefined, unpin });
+    this.flow.onCut(length, linkBytes);
   }
 
   private onSent(message: TransferMessage, nowMs: number): void {
@@ -316,7 +317,7 @@ export class TransferStream {
     if (cut === undefined) return;
     this.untaken.delete(number);
     cut.unpin();
-    this.flow.onTaken(cut.linkBytes, cut.sentAtMs ?? nowMs, nowMs);
+    this.flow.onTaken(cut.length, cut.sentAtMs ?? nowMs, nowMs);
     this.doneBytes += cut.length;
     if (cut.isKept) this.keptBytes += cut.length;
   }

@@ -5,21 +5,23 @@
  */
 import { ALL_DATABASES, databaseOf } from './databases.js';
 import { IndexCursor } from './index/hash-index.js';
-import { segmentOf } from './segments/layout.js';
+import { type Location, offsetOf, segmentOf } from './segments/layout.js';
 import { beginsKey, RECORD_HASH_HEAD, RecordView } from './segments/record.js';
 import type { SegmentStore } from './segments/segment-store.js';
-import { neededFor } from './segments-needed.js';
+import { neededFor } from './records-needed.js';
 
 export interface RemovedKeys {
   readonly removed: number;
   /** The tag at which to continue, or undefined if no key is left. */
   readonly nextTag: number | undefined;
-  /** The non-local segments (ecc mode) that are needed to continue. */
-  readonly missing: readonly number[];
+  /** The non-local records (ecc mode) that come next. The first `required` are needed to continue. */
+  readonly missing: readonly Location[];
+  readonly required: number;
 }
 
 /** The index entries examined per key that may be removed, since other databases' keys may lie in between. */
 const LOOKS_A_KEY = 16;
+const READ_AHEAD_BYTES = 256 * 1024;
 
 /** Removes up to `limit` keys with tags from `fromTag` on, from one database or from all. */
 export function removeKeys(store: SegmentStore, fromTag: number, limit: number, database = ALL_DATABASES): RemovedKeys {
@@ -28,24 +30,23 @@ export function removeKeys(store: SegmentStore, fromTag: number, limit: number, 
   const { keys, end, missing } = keysFrom(store, fromTag, limit, database, record);
   let removed = 0;
   for (const { tag, location } of keys) {
-    const number = segmentOf(location);
     // It was found damaged by a key further on.
-    if (!partition.table.get(number).isRaw) return { removed, nextTag: tag, missing: [number] };
-    partition.readAt(location, record);
+    if (!partition.tryReadAt(location, record)) return { removed, nextTag: tag, missing: [location], required: 1 };
     if (record.kind !== RECORD_HASH_HEAD && !values.isWhole(record)) {
-      return { removed, nextTag: tag, missing: [...neededFor(partition, record.key().slice(), true)] };
+      const fragments = [...neededFor(partition, record.key().slice(), true)];
+      return { removed, nextTag: tag, missing: fragments, required: fragments.length };
     }
     values.remove(tag, location, record, 'delete');
     removed++;
   }
-  return { removed, nextTag: end, missing };
+  return { removed, nextTag: end, missing, required: Math.min(1, missing.length) };
 }
 
 interface FoundKeys {
   readonly keys: readonly { readonly tag: number; readonly location: number }[];
   /** The tag of the first entry that was not examined. */
   readonly end: number | undefined;
-  readonly missing: readonly number[];
+  readonly missing: readonly Location[];
 }
 
 function keysFrom(
@@ -65,9 +66,7 @@ function keysFrom(
     // Not between two of one tag: the next step would see the first one again, and get no further.
     if (looks++ >= limit * LOOKS_A_KEY && tag !== last) return { keys, end: tag, missing: [] };
     last = tag;
-    if (!partition.isReadable(location)) {
-      return { keys, end: tag, missing: keys.length === 0 ? [segmentOf(location)] : [] };
-    }
+    if (!partition.isReadable(location)) return { keys, end: tag, missing: unreadableFrom(store, cursor, limit) };
     partition.readAt(location, record);
     if (!beginsKey(record.kind) || partition.isFlushed(record)) continue;
     if (database !== ALL_DATABASES && databaseOf(record.key()) !== database) continue;
@@ -75,4 +74,17 @@ function keysFrom(
     keys.push({ tag, location });
   }
   return { keys, end: undefined, missing: [] };
+}
+
+/** Returns the unreadable records among the next `limit` index entries, up to READ_AHEAD_BYTES. */
+function unreadableFrom({ partition }: SegmentStore, cursor: IndexCursor, limit: number): Location[] {
+  const missing: Location[] = [];
+  let [looks, bytes] = [0, 0];
+  do {
+    const { location } = cursor;
+    if (partition.isSound(location)) continue;
+    missing.push(location);
+    bytes += partition.table.get(segmentOf(location)).boundOfRecord(offsetOf(location), READ_AHEAD_BYTES);
+  } while (++looks < limit && bytes < READ_AHEAD_BYTES && partition.index.advance(cursor));
+  return missing;
 }

@@ -5,10 +5,12 @@ import { describe, expect, it } from 'vitest';
 import { bytesEqual, EMPTY_BYTES, toHex } from '../../src/base/bytes.js';
 import { KvDecisions } from '../../src/store/kv-decisions.js';
 import type { SharedMemory } from '../../src/store/reclaim/memory-cap.js';
+import { pageNeeds } from '../../src/store/scan/page-needs.js';
+import { segmentOf } from '../../src/store/segments/layout.js';
 import type { PartitionStore } from '../../src/store/segments/partition-store.js';
 import type { KvRequest } from '../../src/store/requests.js';
 import type { SegmentStore } from '../../src/store/segments/segment-store.js';
-import { segmentsNeeded } from '../../src/store/segments-needed.js';
+import { recordsNeeded } from '../../src/store/records-needed.js';
 import { hashOfPartition } from '../../src/store/snapshot/state-hash.js';
 import { collidingHash } from '../store/store-fixture.js';
 import { DecidingPrimary, KEYS, requestOf, steps } from './deciding-primary.js';
@@ -164,9 +166,9 @@ function giveBack(store: SegmentStore, number: number, from: PartitionStore): vo
 function fetchFor(store: SegmentStore, request: KvRequest, from: PartitionStore): number {
   let fetched = 0;
   for (;;) {
-    const needed = segmentsNeeded(store, request);
+    const needed = request.type === 'scan' ? pageNeeds(store, request, 0).locations : recordsNeeded(store, request);
     if (needed.length === 0) return fetched;
-    for (const number of needed) giveBack(store, number, from);
+    for (const number of new Set(needed.map(segmentOf))) giveBack(store, number, from);
     fetched += needed.length;
   }
 }

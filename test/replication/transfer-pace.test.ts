@@ -124,3 +124,11 @@ describe('the pace of transfers', () => {
     expect(room).toBe(sent);
   });
 });
+
+it('counts segments that a learner has kept towards its window, but not towards the rate', () => {
+  const flow = new TransferPace({ bytesPerSecond: 100_000, backlogBytes: () => 0 }).flowTo(TO);
+  flow.onCut(SEGMENT_BYTES, 2_000);
+  expect(flow.mayCut(0)).toBe(true);
+  flow.onCut(SEGMENT_BYTES, 2_000);
+  expect(flow.mayCut(1)).toBe(false);
+});

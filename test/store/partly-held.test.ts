@@ -1,10 +1,11 @@
 /** Tests deletion in a store that may lack the bytes of sealed segments, as on an acting primary. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { editHash } from '../../src/store/hashes/hash-edits.js';
+import { segmentOf } from '../../src/store/segments/layout.js';
 import { NO_STRIPE } from '../../src/store/segments/segment.js';
 import { seedOfCluster, SipKeyHash } from '../../src/store/index/key-hash.js';
 import { FIRST_TAG } from '../../src/store/index/hash-index.js';
-import { neededFor } from '../../src/store/segments-needed.js';
+import { neededFor } from '../../src/store/records-needed.js';
 import { removeKeys } from '../../src/store/remove-keys.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 
@@ -62,7 +63,7 @@ describe('the removal of all keys', () => {
     while (from !== undefined) {
       const step = removeKeys(store, from, 64);
       removed += step.removed;
-      giveBack(step.missing);
+      giveBack([...new Set(step.missing.slice(0, step.required).map(segmentOf))]);
       from = step.nextTag;
     }
     expect(removed).toBe(KEYS + 1);
@@ -82,7 +83,7 @@ describe('a hash of which most buckets are elsewhere', () => {
     store.placement.seal('write');
     store.placement.seal('move');
     dropSealed();
-    giveBack([...neededFor(store.partition, hash, false)]);
+    giveBack([...neededFor(store.partition, hash, false)].map(segmentOf));
     expect(dropped.size).toBeGreaterThan(1);
   });
 

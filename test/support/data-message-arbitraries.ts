@@ -3,6 +3,7 @@ import { PRESSURES } from '../../src/replication/node-memory.js';
 import fc from 'fast-check';
 import type { DataMessage, LogEntry, SegmentListing, ShardReply } from '../../src/replication/messages.js';
 import type { HeadlessFragment } from '../../src/store/segments/fragments.js';
+import { lineCount } from '../../src/store/segments/line-sums.js';
 import type { SegmentFacts, SegmentImage } from '../../src/store/segments/segment-table.js';
 
 const number = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
@@ -123,15 +124,22 @@ export const DATA_MESSAGES: {
     numbers: fc.array(segmentNumber, { maxLength: 20 }),
   }),
   'transfer-facts': fc.nat(256 * 1024).chain((length) =>
-    fc.record({
-      type: type('transfer-facts'),
-      ...partition,
-      joinIndex: number,
-      index: number,
-      facts: facts('sealed', Math.min(length, 2_000)),
-      length: fc.constant(length),
-      records: fc.array(fc.tuple(int32, int32), { maxLength: 10 }).map((pairs) => Int32Array.from(pairs.flat())),
-    }),
+    fc
+      .record({
+        type: type('transfer-facts'),
+        ...partition,
+        joinIndex: number,
+        index: number,
+        facts: facts('sealed', Math.min(length, 2_000)),
+        length: fc.constant(length),
+        records: fc.array(fc.tuple(int32, int32), { maxLength: 10 }).map((pairs) => Int32Array.from(pairs.flat())),
+      })
+      .chain((message) =>
+        fc.constantFrom(message, {
+          ...message,
+          lineSums: Uint16Array.from({ length: lineCount(length) }, (_, i) => i * 257),
+        }),
+      ),
   ),
   'transfer-taken': fc.record({
     type: type('transfer-taken'),
@@ -159,6 +167,28 @@ export const DATA_MESSAGES: {
     group: number,
     requestId: number,
     stripe: number,
+  }),
+  'range-request': fc.record({
+    type: type('range-request'),
+    group: number,
+    requestId: number,
+    position: fc.nat(29),
+    ranges: fc.array(
+      fc.record({
+        stripe: segmentNumber,
+        checksum: int32,
+        mask: fc.nat(255),
+        column: fc.nat(32_767),
+        words: fc.nat(6_000),
+      }),
+      { maxLength: 10 },
+    ),
+  }),
+  'range-reply': fc.record({
+    type: type('range-reply'),
+    group: number,
+    requestId: number,
+    terms: fc.int32Array({ maxLength: 40 }),
   }),
   'shard-suspect': fc.record({ type: type('shard-suspect'), group: number, stripe: number }),
   'shard-reply': fc.record({

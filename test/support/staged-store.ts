@@ -115,7 +115,7 @@ export class StagedStore {
     const { store, cost } = this;
     const reader: SnapshotReader = {
       read: (read, atMs) => store.read(read, atMs),
-      segmentsNeeded: () => [],
+      recordsNeeded: () => [],
       isAboutLost: () => false,
     };
     const terms = { nowMs: store.timeMs, mostBytes: 1_024, takers: 0 };

@@ -43,7 +43,7 @@ export function wholeRead(key: Uint8Array, of: Collection | undefined): GetReque
 /** A store, as ecc/partition/decisions.ts presents it. */
 export interface SnapshotReader {
   read(request: ReadRequest, nowMs: number): ReadReply;
-  segmentsNeeded(request: KeyRequest): readonly number[];
+  recordsNeeded(request: KeyRequest): readonly number[];
   isAboutLost(request: KeyRequest): boolean;
 }
 
@@ -69,7 +69,7 @@ export function snapshotOf(
   const read = wholeRead(key, of);
   const isCopied = (found.ttlMs ?? Infinity) < horizonMs && valueBytes <= LIMITS.largeValueBytes;
   const isSmall = isCopied || valueBytes <= (of === undefined ? mostBytes : Math.min(mostBytes, SMALL_BYTES));
-  const isLocal = isSmall && decisions.segmentsNeeded(read).length === 0 && !decisions.isAboutLost(read);
+  const isLocal = isSmall && decisions.recordsNeeded(read).length === 0 && !decisions.isAboutLost(read);
   const whole = isLocal ? decisions.read(read, nowMs) : undefined;
   const value = whole?.type === 'get' ? whole.value : null;
   const hasTree = !isSmall && mostBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';

@@ -66,11 +66,14 @@ export class LocalGroup implements GroupPort {
 
   onMessage(from: GroupMember, message: DataMessage, nowMs: number): void {
     const { steps } = this.deps;
+    if (message.type === 'range-request') return this.recovery.ranges.onRequest(from, message);
+    if (message.type === 'range-reply') return this.recovery.ranges.onReply(from, message);
     if (message.type === 'shard-request') this.serveShards(from, message);
     else if (message.type === 'shard-reply') {
       if (this.confirmation?.onReply(from, message) !== true) this.recovery.onReply(from, message);
     } else if (message.type === 'shard-suspect') this.deps.suspect(message.group, message.stripe);
     else this.replica.onMessage(from, message, nowMs);
+    if (message.type === 'transfer-taken') this.recovery.onTransferred(message.position, message.number);
     // A backup has answered at once.
     if (message.type !== 'append' || steps.deps.reclaim.isInProgress) steps.later(this);
   }
@@ -105,6 +108,8 @@ export class LocalGroup implements GroupPort {
       metrics.counter('transferBytes', { as: 'bytes' }).add(message.image.bytes.length);
     } else if (message.type === 'transfer-facts') {
       metrics.counter('transferBytes', { as: 'kept' }).add(message.length);
+      if (!featuresOf(this.deps.clusterVersion()).rangeReads)
+        return links.send(to, { ...message, lineSums: undefined });
     } else if (message.type === 'transfer-begin' && featuresOf(this.deps.clusterVersion()).retainedCopies) {
       for (const released of this.replica.releasedSegments(message.position)) links.send(to, released);
     }
@@ -290,7 +295,7 @@ export class LocalGroup implements GroupPort {
       watch: this.deps.watch,
       holds: this.holds.get(position) ?? this.newHolds(position),
       confirmation: this.confirmation,
-      decisions: new Decisions(primary, this.replica.epoch),
+      decisions: new Decisions(primary, this.replica.epoch, () => clock.timeMs()),
       transactions: { partition: id * spec.k + position, epoch: this.replica.epoch, routes, gate, metrics, wallMs },
       rebuilder: this.recovery,
       largestWriteBytes: () => spec.memory.largestWriteBytes,

@@ -77,6 +77,7 @@ export class LocalGroups {
       memory,
       () => this.reclaimable,
       () => deps.scheduler.nowMs(),
+      () => this.groups.forEach(({ recovery }) => recovery.trimCache()),
     );
     this.slices = new Slices(scheduler);
     this.steps = new GroupSteps({

@@ -34,13 +34,16 @@ export class MemoryReclaim {
   private readonly memory: NodeMemory;
   private readonly services: () => Iterable<LedService>;
   private readonly nowMs: () => number;
+  private readonly trimCaches: () => void;
   /** The round-robin position among the partitions. */
   private turn = 0;
   private helping = false;
   /** While the node is full, the parity bytes that it holds and the time since which they have not decreased. */
   private parity: { readonly bytes: number; readonly sinceMs: number } | undefined;
 
-  constructor(memory: NodeMemory, services: () => Iterable<LedService>, nowMs: () => number) {
+  /** @param trimCaches Drops the rebuilt segments that occupy needed memory. */
+  constructor(memory: NodeMemory, services: () => Iterable<LedService>, nowMs: () => number, trimCaches: () => void) {
+    this.trimCaches = trimCaches;
     this.memory = memory;
     this.services = services;
     this.nowMs = nowMs;
@@ -54,6 +57,7 @@ export class MemoryReclaim {
   /** Does one step of reclamation. Call it every few milliseconds and after commits. */
   step(): void {
     const { memory } = this;
+    if (memory.isShort) this.trimCaches();
     if (!memory.isShort) {
       memory.onEase();
       this.parity = undefined;

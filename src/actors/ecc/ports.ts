@@ -10,9 +10,11 @@ import type { Code } from '../../cluster/code-layout.js';
 import type { DataReport } from '../../cluster/leases/heartbeat.js';
 import type { ErasureCodec } from '../../erasure/erasure-codec.js';
 import type { DataMessage } from '../../replication/messages.js';
+import type { RecordPart } from '../../store/segments/decoded-record.js';
 import type { SegmentLayout } from '../../store/segments/layout.js';
 import type { MemoryRules } from '../../store/reclaim/memory-cap.js';
 import type { ScriptEngine } from '../../store/scripts.js';
+import type { Location } from '../../store/segments/layout.js';
 import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { CompressionOptions } from '../compression/compression.js';
 import type { ControlRequests } from '../control/control-options.js';
@@ -83,6 +85,24 @@ export interface SegmentRebuilder {
    * @param priority Defaults to urgent.
    */
   rebuild(position: number, numbers: readonly number[], priority?: RebuildPriority): Promise<void>;
+}
+
+/** The decoded records of one partition that a request needs. They stay readable in its store until `release`. */
+export interface RecordHold {
+  /**
+   * Decodes records, and skips those that have gone by then. Rejects with a DcacheError if one cannot be decoded in
+   * reasonable time.
+   */
+  fetch(locations: readonly Location[], part: RecordPart): Promise<void>;
+  /** Returns how many of the leading records can be read ahead without rebuilding more than a few segments. */
+  affordable(locations: readonly Location[]): number;
+  count(): number;
+  /** Ends the hold. A fetch in progress resolves early. */
+  release(): void;
+}
+
+export interface Rebuilder extends SegmentRebuilder {
+  hold(position: number): RecordHold;
 }
 
 /** A cluster's erasure code: the codec on this thread, and the pool that runs its larger jobs. */

@@ -257,7 +257,7 @@ export class StagedPath {
     const { store, locks, watch } = this.deps;
     const reader: SnapshotReader = {
       read: (read, atMs) => store.read(read, atMs),
-      segmentsNeeded: () => [],
+      recordsNeeded: () => [],
       isAboutLost: () => false,
     };
     const nowMs = this.deps.readTimeMs();

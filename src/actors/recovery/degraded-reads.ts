@@ -11,12 +11,12 @@
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';
 import type { NodeMemory } from '../../replication/node-memory.js';
-import type { SegmentTable } from '../../store/segments/segment-table.js';
 import type { Segment } from '../../store/segments/segment.js';
 import type { SegmentRebuilder } from '../ecc/ports.js';
 import type { Replica } from '../ecc/replica.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { RebuildPriority, RebuildScheduler, RebuildPermit } from './rebuild-scheduler.js';
+import { RebuiltCache } from './rebuilt-cache.js';
 import { type SegmentSolver, TriedPlans } from './segment-solver.js';
 import type { ShardBuffers } from './shard-buffers.js';
 import type { ShardFetcher } from './shard-fetcher.js';
@@ -59,18 +59,13 @@ export type Verdict = 'here' | 'undecodable' | 'unclear';
 
 export class DegradedReads implements SegmentRebuilder {
   private readonly deps: DegradedReadsDeps;
-  private readonly cache: RebuiltCache;
+  readonly cache: RebuiltCache;
   private readonly inProgress = new Map<string, RebuildPermit>();
 
   constructor(deps: DegradedReadsDeps) {
     this.deps = deps;
     const { memory, cacheBytes, replica } = deps;
-    // What others need goes before what is only a cache; the last segment may be asked for again at once, by a page or a batch.
-    const mostBytes = (): number => {
-      if (!memory.isShort) return cacheBytes?.() ?? REBUILT_BYTES;
-      return memory.hasSpace(0) ? memory.unitBytes : 0;
-    };
-    this.cache = new RebuiltCache(mostBytes, () => replica.onStoreChanged());
+    this.cache = new RebuiltCache(memory, cacheBytes ?? (() => REBUILT_BYTES), () => replica.onStoreChanged());
   }
 
   /** Whether any rebuild is being waited for. */
@@ -80,7 +75,7 @@ export class DegradedReads implements SegmentRebuilder {
 
   /** Returns whether a segment of this size can be cached without evicting another. */
   mayKeep(bytes: number): boolean {
-    return this.cache.hasSpaceFor(bytes) && this.deps.memory.hasSpareMemory(bytes);
+    return this.cache.hasSpaceFor(bytes);
   }
 
   /**
@@ -94,14 +89,14 @@ export class DegradedReads implements SegmentRebuilder {
     for (const segment of table.all()) {
       const { number, state, isRaw, checksum } = segment;
       if (state !== 'sealed' || !isRaw || !replica.parity.has(position, number, checksum)) continue;
-      this.cache.add(`${position}/${number}`, table, segment);
+      this.cache.add(table, segment);
     }
     this.cache.makeSpace();
   }
 
   async rebuild(position: number, numbers: readonly number[], priority: RebuildPriority = 'urgent'): Promise<void> {
-    const names = numbers.map((number) => `${position}/${number}`);
-    const unpin = this.cache.pin(names);
+    const table = this.deps.replica.state(position)?.store.table;
+    const unpin = this.cache.pin(numbers.flatMap((number) => table?.maybe(number) ?? []));
     try {
       const missing = numbers.filter((number) => this.missing(position, number) !== undefined);
       await Promise.all(missing.map((number) => this.shared(position, number, priority)));
@@ -239,89 +234,8 @@ export class DegradedReads implements SegmentRebuilder {
     this.deps.onRebuilt?.();
     replica.parity?.refold(position, number, bytes, checksum);
     // At a data holder the segment is its shard, which stays.
-    if (replica.parity !== undefined) this.cache.add(`${position}/${number}`, store.table, segment);
-  }
-}
-
-interface Rebuilt {
-  readonly table: SegmentTable;
-  readonly segment: Segment;
-  readonly bytes: number;
-}
-
-/**
- * A cache of the raw segments that an acting primary could do without because it has folded them: those that it has
- * rebuilt or sealed itself. It evicts the oldest first to stay within a budget. The bytes live in the store, and
- * eviction drops them there. A segment that a request is waiting for is never evicted, even over budget, because a
- * large value needs all of its segments.
- */
-class RebuiltCache {
-  private readonly maxBytes: () => number;
-  private readonly onDropped: () => void;
-  private readonly entries = new Map<string, Rebuilt>();
-  private readonly pins = new Map<string, number>();
-  private heldBytes = 0;
-
-  /**
-   * @param maxBytes Returns the current capacity.
-   * @param onDropped Called when segment bytes have been dropped from a store.
-   */
-  constructor(maxBytes: () => number, onDropped: () => void) {
-    this.maxBytes = maxBytes;
-    this.onDropped = onDropped;
-  }
-
-  get bytes(): number {
-    return this.heldBytes;
-  }
-
-  /** Returns whether another `bytes` fit without evicting anything. */
-  hasSpaceFor(bytes: number): boolean {
-    return this.heldBytes + bytes <= this.maxBytes();
-  }
-
-  /** Pins the named segments until the returned function is called. */
-  pin(names: readonly string[]): () => void {
-    for (const name of names) this.pins.set(name, (this.pins.get(name) ?? 0) + 1);
-    return () => {
-      for (const name of names) {
-        const left = (this.pins.get(name) ?? 0) - 1;
-        if (left > 0) this.pins.set(name, left);
-        else this.pins.delete(name);
-      }
-      this.makeSpace();
-    };
-  }
-
-  /** Adds `segment` of `table`, which must have its bytes and be folded. */
-  add(name: string, table: SegmentTable, segment: Segment): void {
-    if (this.entries.get(name)?.segment === segment) return;
-    this.remove(name);
-    const bytes = segment.heldBytes;
-    this.entries.set(name, { table, segment, bytes });
-    this.heldBytes += bytes;
-    this.makeSpace();
-  }
-
-  /** Evicts the oldest segments until the cache is within its capacity. */
-  makeSpace(): void {
-    const maxBytes = this.maxBytes();
-    if (this.heldBytes <= maxBytes) return;
-    for (const [name, { table, segment }] of [...this.entries]) {
-      if (this.heldBytes <= maxBytes) return;
-      if (this.pins.has(name)) continue;
-      this.remove(name);
-      // Released or emptied since, or being released: then its memory is no business of this cache any more.
-      const isStillThere = table.maybe(segment.number) === segment && segment.isRaw && segment.state === 'sealed';
-      if (isStillThere) table.dropBytes(segment.number);
-      this.onDropped();
-    }
-  }
-
-  private remove(name: string): void {
-    const entry = this.entries.get(name);
-    if (entry === undefined) return;
-    this.entries.delete(name);
-    this.heldBytes -= entry.bytes;
+    if (replica.parity === undefined) return;
+    this.cache.add(store.table, segment);
+    this.cache.makeSpace();
   }
 }

@@ -26,6 +26,14 @@ export function parentOf(bucket: number): number {
   return bucket - highestBit(bucket);
 }
 
+/** Returns the existing buckets that are read when a table of `count` grows or shrinks by `change`. */
+export function bucketsToResize(count: number, change: number): readonly number[] {
+  const buckets: number[] = [];
+  for (let added = count; added < count + change; added++) buckets.push(parentOf(added));
+  for (let last = count - 1; last >= Math.max(1, count + change); last--) buckets.push(last, parentOf(last));
+  return buckets.filter((bucket) => bucket < count);
+}
+
 /** Returns the scan position of a field. */
 export function scanPositionOf(tag: number): number {
   let bits = tag;

@@ -28,7 +28,7 @@ import {
   pageTagOf,
   ROOT_BUCKET,
 } from './bucket-tables.js';
-import { bucketOf, parentOf, SCAN_END, stretchAt } from './buckets.js';
+import { bucketOf, bucketsToResize, parentOf, SCAN_END, stretchAt } from './buckets.js';
 import { expiryIn, scheduleWith, soonestExpiryIn, type SweepSchedule, unexpired } from './field-expiry.js';
 import { encodeExpiry, type Field, fieldBytes, FieldCursor, fieldsIn, replaced, valueIn } from './fields.js';
 import {
@@ -358,6 +358,16 @@ export class HashDraft implements HashCounts, OverflowSource {
     this.isMixed = false;
     this.weight = this.valueBytes;
     this.pageWeight = 0;
+  }
+
+  /** Returns the buckets that the next `steps` splits or merges would read, for each table that is due for one. */
+  overdueBuckets(steps: number): readonly number[] {
+    const { buckets, pageBuckets, rules } = this;
+    const ofPages = pageBuckets === 0 ? [] : bucketsToResize(pageBuckets, planPageTable(this, rules) * steps);
+    return [
+      ...bucketsToResize(buckets, planFieldTable(this, rules) * steps),
+      ...ofPages.map((bucket) => FIRST_PAGE_BUCKET + bucket),
+    ];
   }
 
   private adaptFieldTable(): void {

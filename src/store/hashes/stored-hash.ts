@@ -41,7 +41,7 @@ export class StoredHash implements BucketSource, FieldReader {
   readonly overflowBytes: number = 0;
   readonly nextOverflow: number = 0;
   readonly sweep: SweepSchedule | undefined;
-  /** Whether `read` verifies each bucket, because nothing has done so before (segments-needed.ts). */
+  /** Whether `read` verifies each bucket, because nothing has done so before (records-needed.ts). */
   verifies = false;
   private readonly partition: RecordSource;
   /** The fields of a small collection. */

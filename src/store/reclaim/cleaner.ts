@@ -282,7 +282,8 @@ export class Cleaner {
    */
   get wantedElsewhere(): number {
     if (this.store.table.droppedCount === 0 || !this.cap.mayClean || !this.isWanted) return 0;
-    const number = this.worstElsewhere(MIN_DEAD_SHARE);
+    // This work has no budget. Where eviction can end a shortage, nearly full segments are not worth their rebuilds.
+    const number = this.worstElsewhere(this.cap.policy === 'lru' ? 1 - DENSE : MIN_DEAD_SHARE);
     if (number === 0) return 0;
     const here = this.worst(({ isCleanable }) => isCleanable, MIN_DEAD_SHARE);
     return here === undefined || deadShare(this.store.table.get(number)) > deadShare(here) ? number : 0;

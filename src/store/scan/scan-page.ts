@@ -4,7 +4,7 @@
  * key or byte limit, even between keys of one tag. It also ends when it has examined enough of the index, in which case
  * it may be empty without being the last. Other databases are omitted unless the prefix belongs to one (databases.ts).
  *
- * In ecc mode a page also ends before the first key whose bytes are not local or are damaged; `segmentsNeeded` returns
+ * In ecc mode a page also ends before the first key whose bytes are not local or are damaged; page-needs.ts returns
  * what to fetch for the next page.
  */
 import { assert } from '../../base/assert.js';
@@ -14,11 +14,12 @@ import { LIMITS } from '../../base/limits.js';
 import { databaseOf, MARK_BYTE, shownName } from '../databases.js';
 import { unexpired } from '../hashes/field-expiry.js';
 import { IndexCursor } from '../index/hash-index.js';
+import type { Location } from '../segments/layout.js';
 import { beginsKey, RECORD_HASH_HEAD, RECORD_HEAD, RecordView } from '../segments/record.js';
 import type { ReadReply, ReadRequest, ScanEntry } from '../requests.js';
 import { decodePosition, encodePosition, type ScanPosition } from './scan-cursor.js';
 import type { SegmentStore } from '../segments/segment-store.js';
-import { neededFor, neededForFields } from '../segments-needed.js';
+import { neededFor, neededForFields } from '../records-needed.js';
 import { timeLeftMs } from '../commands/write-options.js';
 
 export type ScanRequest = Extract<ReadRequest, { type: 'scan' }>;
@@ -36,7 +37,6 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
   const page = new Page(store, request, nowMs);
   const cursor = new IndexCursor();
   const record = new RecordView();
-  const seesMarked = databaseOf(request.prefix) > 0;
   let looks = 0;
   let isFirst = true;
   let more = index.seek(cursor, start.tag);
@@ -44,34 +44,27 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
     const { tag } = cursor;
     if (looks >= LIMITS.maxScanLooks) return page.reply({ tag, after: EMPTY_BYTES });
     const after = tag === start.tag ? start.after : EMPTY_BYTES;
-    const keys: Uint8Array[] = [];
+    const keys: { readonly key: Uint8Array; readonly location: Location }[] = [];
     let isHere = true;
     for (; more && cursor.tag === tag; more = index.advance(cursor)) {
       looks++;
-      if (!partition.isReadable(cursor.location)) {
-        isHere = false;
-        continue;
-      }
-      partition.readAt(cursor.location, record);
-      if (!isWanted(record, request.prefix, seesMarked, store.clockMs)) continue;
-      const key = record.key().slice();
-      keys.push(key);
-      if (!request.withValues) continue;
-      if (record.kind === RECORD_HEAD) isHere &&= neededFor(partition, key, true).size === 0;
-      else if (record.kind === RECORD_HASH_HEAD && request.withHashes === true) {
-        isHere &&= neededForFields(partition, key).size === 0;
+      const { location } = cursor;
+      if (!partition.readHeader(location, record)) isHere = false;
+      else if (isWanted(store, record, request.prefix)) {
+        keys.push({ key: record.key().slice(), location });
+        isHere &&= neededForValue(store, request, location, record).size === 0;
       }
     }
-    if (keys.length > 1) keys.sort(compareBytes);
+    if (keys.length > 1) keys.sort((a, b) => compareBytes(a.key, b.key));
     if (!isHere) {
       assert(!isFirst, 'what the first tag of a page needs has been fetched');
       return page.reply({ tag, after });
     }
     isFirst = false;
     let last = after;
-    for (const key of keys) {
+    for (const { key, location } of keys) {
       if (compareBytes(key, last) <= 0) continue;
-      if (!page.add(key)) return page.reply({ tag, after: last });
+      if (!page.add(key, tag, location)) return page.reply({ tag, after: last });
       last = key;
     }
   }
@@ -92,14 +85,19 @@ class Page {
   }
 
   /** Returns false if the page is full and the key was not added. The first key always fits. */
-  add(key: Uint8Array): boolean {
+  add(key: Uint8Array, tag: number, location: Location): boolean {
     const { store, request, entries } = this;
     if (entries.length >= request.limit) return false;
-    const found = store.lookUp(key, store.clockMs);
-    // A large value that has lost a fragment is there no more.
-    if (found === 'miss') return true;
-    assert(found === 'hit', 'a key that was just read is there');
+    const { partition } = store;
+    if (!partition.tryReadAt(location, partition.found)) partition.readHeader(location, partition.found);
+    if (partition.found.kind === RECORD_HEAD) {
+      // A large value that has lost a fragment no longer exists.
+      if (store.values.isBroken(tag, partition.found)) return true;
+      partition.readHeader(location, partition.found);
+    }
     const { entry } = store;
+    entry.tag = tag;
+    entry.location = location;
     const { isHash, collection } = entry;
     if (request.withValues && entry.isLongString) throw tooLongToScan(key, entry.valueBytes);
     const withValue = request.withValues && entry.valueBytes <= LIMITS.maxValueBytes;
@@ -131,12 +129,28 @@ function tooLongToScan(key: Uint8Array, bytes: number): DcacheError {
   return new DcacheError('VALUE_TOO_LARGE', `${problem}: read it with GETRANGE, or save all keys with dcache backup`);
 }
 
-function isWanted(record: RecordView, prefix: Uint8Array, seesMarked: boolean, timeMs: number): boolean {
-  if (!beginsKey(record.kind)) return false;
-  if (record.expiresAtMs > 0 && record.expiresAtMs <= timeMs) return false;
+const NONE: ReadonlySet<Location> = new Set();
+
+/** Returns the records that are missing for the value of a wanted key, whose header is in `record`. */
+export function neededForValue(
+  { partition }: SegmentStore,
+  request: ScanRequest,
+  location: Location,
+  record: RecordView,
+): ReadonlySet<Location> {
+  if (!request.withValues) return NONE;
+  if (!partition.tryReadAt(location, record)) return new Set([location]);
+  if (record.kind === RECORD_HEAD) return neededFor(partition, record.key().slice(), true);
+  const readsFields = record.kind === RECORD_HASH_HEAD && request.withHashes === true;
+  return readsFields ? neededForFields(partition, record.key().slice()) : NONE;
+}
+
+export function isWanted(store: SegmentStore, record: RecordView, prefix: Uint8Array): boolean {
+  if (!beginsKey(record.kind) || store.partition.isFlushed(record)) return false;
+  if (record.expiresAtMs > 0 && record.expiresAtMs <= store.clockMs) return false;
   if (record.keyEnd - record.keyStart < prefix.length) return false;
   for (let i = 0; i < prefix.length; i++) if (record.bytes[record.keyStart + i] !== prefix[i]) return false;
-  return seesMarked || record.bytes[record.keyStart] !== MARK_BYTE || databaseOf(record.key()) === 0;
+  return record.bytes[record.keyStart] !== MARK_BYTE || databaseOf(prefix) > 0 || databaseOf(record.key()) === 0;
 }
 
 function compareBytes(a: Uint8Array, b: Uint8Array): number {

@@ -103,15 +103,13 @@ export class PartitionStore implements LocationCommands {
    * see `unsettled`.
    */
   find(tag: number, key: Uint8Array, start: number, end: number): Location {
-    const { index, found, table } = this;
+    const { index, found } = this;
     this.unsettled = 0;
     for (let location = index.first(tag); location !== 0; location = index.next(tag)) {
-      const { bytes } = table.get(segmentOf(location));
-      if (bytes.length === 0) {
+      if (!this.tryReadAt(location, found)) {
         this.unsettled = location;
         continue;
       }
-      found.read(bytes, offsetOf(location));
       if (!beginsKey(found.kind) || found.version < this.liveFrom) continue;
       if (found.keyEquals(key, start, end)) return location;
     }
@@ -127,20 +125,42 @@ export class PartitionStore implements LocationCommands {
     const found = this.found;
     this.unsettled = 0;
     for (let location = this.index.first(tag); location !== 0; location = this.index.next(tag)) {
-      const segment = this.table.get(segmentOf(location));
-      if (!segment.isRaw) {
-        this.unsettled = location;
-        continue;
-      }
-      found.read(segment.bytes, offsetOf(location));
-      if (found.isPartOf(key, version, number)) return location;
+      if (!this.tryReadAt(location, found)) this.unsettled = location;
+      else if (found.isPartOf(key, version, number)) return location;
     }
     return 0;
   }
 
   /** Reads the local record at `location` into `view`. */
   readAt(location: Location, view: RecordView): void {
-    view.read(this.table.get(segmentOf(location)).bytes, offsetOf(location));
+    if (!this.tryReadAt(location, view)) view.read(EMPTY_BYTES, 0);
+  }
+
+  /** Returns false if the record is not local, which means that neither its segment nor a decoded copy is. */
+  tryReadAt(location: Location, view: RecordView): boolean {
+    const segment = this.table.get(segmentOf(location));
+    if (segment.bytes.length > 0) {
+      view.read(segment.bytes, offsetOf(location));
+      return true;
+    }
+    const decoded = segment.decodedAt(offsetOf(location));
+    if (decoded !== undefined) view.read(decoded.bytes, 0);
+    return decoded !== undefined;
+  }
+
+  /**
+   * Reads a record into `view` and verifies it, like `isReadable`, but also accepts a decoded header. Only the first
+   * HEAD_VALUE_BYTES of the value may be accessed.
+   */
+  readHeader(location: Location, view: RecordView): boolean {
+    if (this.isReadable(location)) return this.tryReadAt(location, view);
+    const header = this.table.get(segmentOf(location)).decodedAt(offsetOf(location), 'header');
+    if (header?.isIntact !== true) {
+      header?.remove();
+      return false;
+    }
+    view.read(header.bytes, 0);
+    return true;
   }
 
   /** Returns the tag under which the record in `view` is indexed. */
@@ -288,8 +308,9 @@ export class PartitionStore implements LocationCommands {
    */
   isReadable(location: Location): boolean {
     if (this.isSound(location)) return true;
-    const { number, isRaw } = this.table.get(segmentOf(location));
-    if (isRaw) this.dropDamaged(number);
+    const segment = this.table.get(segmentOf(location));
+    if (segment.isRaw) this.dropDamaged(segment.number);
+    segment.decodedAt(offsetOf(location))?.remove();
     return false;
   }
 
@@ -299,7 +320,7 @@ export class PartitionStore implements LocationCommands {
    */
   isSound(location: Location, sizeBytes?: number): boolean {
     const segment = this.table.get(segmentOf(location));
-    if (!segment.isRaw) return false;
+    if (!segment.isRaw) return segment.decodedAt(offsetOf(location))?.isIntact === true;
     if (!this.checksBytes || segment.state !== 'sealed') return true;
     const offset = offsetOf(location);
     if (sizeBytes === undefined) this.scratch.read(segment.bytes, offset);
@@ -329,7 +350,9 @@ export class PartitionStore implements LocationCommands {
   /** Adopts the given checksum for a just-sealed segment whose local bytes do not match it, and drops those bytes. */
   adoptSeal(number: number, checksum: number): void {
     this.dropBytes(number);
-    this.table.get(number).checksum = checksum;
+    const segment = this.table.get(number);
+    segment.checksum = checksum;
+    this.table.setLineSums(segment, undefined);
   }
 
   /** Restores the dropped bytes of a segment. It copies `bytes`, which must match the checksum. */
@@ -435,8 +458,9 @@ export class PartitionStore implements LocationCommands {
    * @param records The records as `liveRecords` returns them.
    * @param length The length of the segment in bytes.
    */
-  restoreFolded(facts: SegmentFacts, length: number, records: Int32Array): boolean {
+  restoreFolded(facts: SegmentFacts, length: number, records: Int32Array, lineSums?: Uint16Array): boolean {
     const segment = this.table.restoreDropped(facts, length);
+    this.table.setLineSums(segment, lineSums);
     for (let i = 0; i < records.length; i += 2) {
       const location = records[i + 1] ?? 0;
       if (segmentOf(location) !== facts.number || !segment.isLive(offsetOf(location))) return false;
@@ -450,7 +474,9 @@ export class PartitionStore implements LocationCommands {
    * are only read from the image and are not kept. Returns false in the same cases.
    */
   restoreCoded(image: SegmentImage): boolean {
-    return this.indexLive(this.table.restoreDropped(image, image.bytes.length), image.bytes);
+    const segment = this.table.restoreDropped(image, image.bytes.length);
+    this.table.noteBytes(segment, image.bytes);
+    return this.indexLive(segment, image.bytes);
   }
 
   /** Returns the tag and location of each live record of a local segment, as consecutive pairs in offset order. */

@@ -13,6 +13,7 @@ import {
   segmentOf,
   SPAN_BYTES,
 } from './layout.js';
+import { lineSumsOf } from './line-sums.js';
 import { type Head, NO_STRIPE, Segment, SEGMENT_OBJECT_BYTES } from './segment.js';
 import type { SlabPool } from './slab-pool.js';
 
@@ -241,9 +242,13 @@ export class SegmentTable {
     segment.checksum = hashBytes(segment.bytes, segment.length, 0);
   }
 
-  /** See `Segment.noteBytes`. */
-  noteBytes(segment: Segment): void {
-    this.recharge(segment, () => segment.noteBytes());
+  /** Computes the line sums of a sealed segment from bytes that have just been verified. */
+  noteBytes(segment: Segment, bytes = segment.bytes.subarray(0, segment.length)): void {
+    this.setLineSums(segment, lineSumsOf(bytes));
+  }
+
+  setLineSums(segment: Segment, sums: Uint16Array | undefined): void {
+    this.recharge(segment, () => (segment.lineSums = sums));
   }
 
   release(number: number): void {
@@ -323,6 +328,7 @@ export class SegmentTable {
     const segment = this.get(number);
     assert(segment.state === 'sealed' && segment.isRaw, 'a seal is taken back while the bytes are here');
     this.recharge(segment, () => (segment.state = 'open'));
+    this.setLineSums(segment, undefined);
     this.openSegments.add(segment);
     segment.stripe = NO_STRIPE;
     segment.checksum = 0;
@@ -365,6 +371,7 @@ export class SegmentTable {
     this.recharge(segment, () => segment.fillWith(bytes));
     this.droppedTotal--;
     assert(hashBytes(segment.bytes, segment.length, 0) === segment.checksum, 'restored bytes match the checksum');
+    this.noteBytes(segment);
   }
 
   /**

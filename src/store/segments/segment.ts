@@ -5,8 +5,10 @@
  */
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
+import { decodedName, DecodedRecord, type RecordPart } from './decoded-record.js';
 import type { ExpiryTally } from './expiry-tally.js';
-import { PAGE_BYTES, SPAN_BYTES } from './layout.js';
+import { PAGE_BYTES, SPAN_BYTES, UNIT_BYTES } from './layout.js';
+import { matchesLineSums } from './line-sums.js';
 import { type Block, clearBlock, Loan, type SlabPool } from './slab-pool.js';
 
 /** The stripe number of a segment that has none: any open segment, and a sealed one in raft mode. */
@@ -78,8 +80,9 @@ export class Segment {
   private liveBits: Uint8Array = EMPTY_BYTES;
   /** Empty until the first touch. */
   private touchedBits: Uint8Array = EMPTY_BYTES;
-  /** The checksums of the bytes as they were sealed, once recorded. */
-  private sums: LineSums | undefined;
+  /** The checksums of the lines as they were sealed, if known. They outlast the bytes. Only the table sets them. */
+  lineSums: Uint16Array | undefined;
+  private decoded: Map<number, DecodedRecord> | undefined;
   private readonly pool: SlabPool;
   private readonly firstBytes: number;
   private block: Block | undefined;
@@ -102,7 +105,7 @@ export class Segment {
 
   /** The memory in addition to the block: bitmaps and line sums. */
   get bitBytes(): number {
-    return this.liveBits.length + this.touchedBits.length + (this.sums?.heldBytes ?? 0);
+    return this.liveBits.length + this.touchedBits.length + (this.lineSums?.byteLength ?? 0);
   }
 
   /** Whether the raw bytes are local. */
@@ -192,18 +195,30 @@ export class Segment {
     this.block = undefined;
     this.bytes = EMPTY_BYTES;
     this.words = EMPTY_WORDS;
-    this.sums = undefined;
     this.expiryTally = undefined;
   }
 
-  /** Computes line sums over the bytes, so that single records can be verified. */
-  noteBytes(): void {
-    this.sums = new LineSums(this.words, this.length);
+  decodedAt(offset: number, part: RecordPart = 'record'): DecodedRecord | undefined {
+    return this.decoded?.get(decodedName(offset, part));
+  }
+
+  /** Returns the decoded record at `offset`, which the caller must retain. A new one takes ownership of `words`. */
+  addDecoded(offset: number, part: RecordPart, words: Int32Array): DecodedRecord {
+    this.decoded ??= new Map();
+    return this.decodedAt(offset, part) ?? new DecodedRecord(this.decoded, decodedName(offset, part), words);
+  }
+
+  /** Returns an upper bound on the size of the record at `offset`, from the live bits alone, or else `maxBytes`. */
+  boundOfRecord(offset: number, maxBytes: number): number {
+    const end = Math.min(this.length, offset + maxBytes);
+    let next = (offset & -SPAN_BYTES) + SPAN_BYTES;
+    while (next < end && !this.isLive(next)) next += SPAN_BYTES;
+    return Math.min(end, next + SPAN_BYTES - UNIT_BYTES) - offset;
   }
 
   /** Returns whether the `sizeBytes` at `offset` match the line sums. It is false if there are no sums. */
   isAsNoted(offset: number, sizeBytes: number): boolean {
-    return this.sums?.match(this.words, offset, sizeBytes) === true;
+    return this.lineSums !== undefined && matchesLineSums(this.lineSums, this.words, offset, sizeBytes);
   }
 
   /** Keeps the bytes unchanged until the returned function is called, whatever happens to the segment. */
@@ -337,52 +352,4 @@ export function bitAt(bits: Uint8Array, offset: number): boolean {
 function clearBit(bits: Uint8Array, offset: number): void {
   const span = offset >>> SPAN_SHIFT;
   bits[span >>> 3] = (bits[span >>> 3] ?? 0) & ~(1 << (span & 7));
-}
-
-/** A line has 512 bytes, so the sums take 1/256 of the segment, and a small read adds up one or two lines. */
-const LINE_SHIFT = 9;
-const LINE_WORDS_SHIFT = LINE_SHIFT - 2;
-
-/**
- * Checksums of the lines of a sealed segment, with which a read verifies the bytes that it accesses without a pass over
- * the whole segment. They exist only in one node's memory, never in a file or message.
- *
- * A sum is linear. It detects every single-bit flip, and every multi-bit flip within 16 neighbouring bits. It misses
- * other damage in one case out of 65,536, which the segment's checksum detects.
- */
-class LineSums {
-  private readonly sums: Uint16Array;
-
-  /** @param words Whole lines, of which the first `length` bytes count. */
-  constructor(words: Int32Array, length: number) {
-    this.sums = new Uint16Array(((length - 1) >>> LINE_SHIFT) + 1);
-    for (let line = 0; line < this.sums.length; line++) this.sums[line] = sumOf(words, line);
-  }
-
-  get heldBytes(): number {
-    return this.sums.byteLength;
-  }
-
-  /** Returns whether the lines that cover `sizeBytes` from `offset` are unchanged. */
-  match(words: Int32Array, offset: number, sizeBytes: number): boolean {
-    const end = Math.min(((offset + sizeBytes - 1) >>> LINE_SHIFT) + 1, this.sums.length);
-    for (let line = offset >>> LINE_SHIFT; line < end; line++) if (sumOf(words, line) !== this.sums[line]) return false;
-    return true;
-  }
-}
-
-function sumOf(words: Int32Array, line: number): number {
-  const end = (line + 1) << LINE_WORDS_SHIFT;
-  let sum = 0;
-  // Every word is rotated by another amount than its neighbours, so that equal damage to them does not cancel out.
-  for (let at = line << LINE_WORDS_SHIFT; at < end; at += 8) {
-    const low = (words[at] ?? 0) ^ rotl(words[at + 1] ?? 0, 7) ^ rotl(words[at + 2] ?? 0, 31);
-    const middle = rotl(words[at + 3] ?? 0, 6) ^ rotl(words[at + 4] ?? 0, 30) ^ rotl(words[at + 5] ?? 0, 5);
-    sum = rotl(sum, 4) ^ low ^ middle ^ rotl(words[at + 6] ?? 0, 29) ^ rotl(words[at + 7] ?? 0, 4);
-  }
-  return (sum ^ (sum >>> 16)) & 0xffff;
-}
-
-function rotl(word: number, bits: number): number {
-  return (word << bits) | (word >>> (32 - bits));
 }

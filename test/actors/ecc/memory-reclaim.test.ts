@@ -140,6 +140,7 @@ test('a node that is short of memory leaves a partition alone that it is only ta
     memory,
     () => [{ primary, upkeep }],
     () => 0,
+    () => undefined,
   ).step();
   expect(memory.pressure).toBe('full');
 });

@@ -5,6 +5,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
+import { NEWEST_CLUSTER_VERSION } from '../../../src/cluster/cluster-version.js';
 import { NO_CAP, type MemoryRules } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, FOREVER, type KvRequest, type Lifetime } from '../../../src/store/requests.js';
 import { applyMapCommand } from '../../../src/cluster/map/apply-map-command.js';
@@ -33,6 +34,7 @@ let rules: MemoryRules;
 async function start(given: MemoryRules): Promise<void> {
   rules = given;
   cluster = new VirtualNodes(3, () => rules);
+  cluster.clusterVersion = NEWEST_CLUSTER_VERSION;
   await cluster.tellMap(5, MAP);
 }
 
@@ -161,6 +163,26 @@ describe('a full cluster without one of its nodes', () => {
     );
     expect(outcomes.filter((outcome) => !isApplied(outcome)).map(String)).toEqual([]);
     expect((await all(again.map(get))).every(isHit)).toBe(true);
+  });
+
+  test('evicts nothing for degraded reads, for cached segments or for the resync', async () => {
+    await start({ maxBytes: 32 * MIB, policy: 'lru' });
+    const keys = Array.from({ length: 6_000 }, (_, i) => `key ${i}`);
+    const inBatches = async (requestOf: (key: string) => KvRequest): Promise<Outcome[]> => {
+      const outcomes: Outcome[] = [];
+      for (let at = 0; at < keys.length; at += 200)
+        outcomes.push(...(await all(keys.slice(at, at + 200).map(requestOf))));
+      return outcomes;
+    };
+    const countHits = async (): Promise<number> => (await inBatches(get)).filter(isHit).length;
+    await inBatches((key) => set(key, 10_000));
+    await cluster.scheduler.advance(5_000);
+    const held = await countHits();
+    expect(held).toBeLessThan(keys.length);
+    await loseN2(cluster);
+    expect([await countHits(), await countHits()]).toEqual([held, held]);
+    await takeN2Back();
+    expect(await countHits()).toBe(held);
   });
 
   test('never reads what was evicted, nor anything but what was written last, whoever leads', async () => {

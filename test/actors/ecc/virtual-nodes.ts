@@ -1,5 +1,6 @@
 /** Runs the data sides of several nodes on one virtual clock, with fake links and a fake control side. */
 import type { PublishedGrant } from '../../../src/actors/control/ecc/lease-memory.js';
+import { dataMessageBytes } from '../../../src/replication/message-codec.js';
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
@@ -125,6 +126,8 @@ export class VirtualNodes {
   readonly nodes: VirtualNode[];
   /** How many messages of each type were sent. */
   readonly sent = new Map<DataMessage['type'], number>();
+  /** The size of all replies to range reads and rebuilds. */
+  decodingBytes = 0;
 
   private readonly rules: (number: number) => MemoryRules;
 
@@ -260,6 +263,8 @@ export class VirtualNodes {
 
   private deliver(from: VirtualNode, to: NodeId, message: DataMessage): void {
     this.sent.set(message.type, (this.sent.get(message.type) ?? 0) + 1);
+    if (message.type === 'range-reply' || message.type === 'shard-reply')
+      this.decodingBytes += dataMessageBytes(message);
     this.scheduler.after(1, () => {
       const receiver = this.nodes.find(({ self }) => self.nodeId === to);
       if (receiver?.isUp !== true || !from.isUp) return;

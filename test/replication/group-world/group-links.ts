@@ -76,8 +76,7 @@ export class GroupLinks {
     const message = link.queue.shift();
     assert(message !== undefined && from.self !== undefined, 'a busy link has a message');
     // Degraded reads are made at once here (segment-rebuilds.ts), without messages.
-    if (message.type === 'shard-request' || message.type === 'shard-reply' || message.type === 'shard-suspect')
-      return true;
+    if ('requestId' in message || message.type === 'shard-suspect') return true;
     to.replica?.onMessage(from.self, structuredClone(message), nowMs());
     this.deps.onDelivered(from.self, to, message);
     return true;

@@ -8,7 +8,8 @@ import type { Prng } from '../../../src/base/prng.js';
 import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { planRebuilds, positionsIn } from '../../../src/recovery/rebuild-plan.js';
 import type { Contribution, DataShard } from '../../../src/replication/messages.js';
-import { neededFor } from '../../../src/store/segments-needed.js';
+import { neededFor } from '../../../src/store/records-needed.js';
+import { segmentOf } from '../../../src/store/segments/layout.js';
 import { LAYOUT, type GroupNode, type GroupNodes } from './group-nodes.js';
 
 const MOST_FOR_ONE_KEY = 100;
@@ -47,7 +48,7 @@ export class SegmentRebuilds {
     for (let tries = 0; tries < MOST_FOR_ONE_KEY; tries++) {
       const [needed] = neededFor(store, key, true);
       if (needed === undefined) return true;
-      if (!this.rebuild(node, position, needed)) return false;
+      if (!this.rebuild(node, position, segmentOf(needed))) return false;
     }
     return false;
   }

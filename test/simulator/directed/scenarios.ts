@@ -5,6 +5,7 @@ import type { Scenario } from './director.js';
 import { LEASE_SCENARIOS } from './lease-scenarios.js';
 import { LOCK_SCENARIOS } from './lock-scenarios.js';
 import { RAFT_SCENARIOS } from './raft-scenarios.js';
+import { RANGE_SCENARIOS } from './range-scenarios.js';
 import { REPLICATION_SCENARIOS } from './replication-scenarios.js';
 import { RETAINED_SCENARIOS } from './retained-scenarios.js';
 import { RESERVATION_SCENARIOS } from './reservation-scenarios.js';
@@ -19,6 +20,7 @@ export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
     ...STAGED_SCENARIOS,
     ...RESERVATION_SCENARIOS,
     ...LEASE_SCENARIOS,
+    ...RANGE_SCENARIOS,
     ...RAFT_SCENARIOS,
     ...REPLICATION_SCENARIOS,
     ...RETAINED_SCENARIOS,

@@ -101,7 +101,7 @@ export class EccMode implements SimMode, EccCluster {
   private readonly releases = new ReleaseChecker(this);
   private readonly memory = new MemoryChecker(this);
   private readonly states = new StateChecker(this);
-  private readonly shards: ShardChecker;
+  readonly shards: ShardChecker;
   private readonly sealed = new SealedSegments();
   private readonly parity: ParityChecker;
   private readonly decodability: DecodabilityChecker;
@@ -423,6 +423,7 @@ export class EccMode implements SimMode, EccCluster {
       'segments freed': this.releases.releases,
       'stores counted anew': this.memory.checked,
       'answers to degraded reads': this.shards.replies,
+      'replies to range reads': this.shards.rangeReplies,
       'segments rebuilt for requests': this.rebuilds,
       ...this.census.counts(),
       ...this.losses.counts(),

@@ -3,6 +3,7 @@
  * flip persists until the shard is reset or dropped. After a flip, the node is scrubbed repeatedly until the shard is
  * repaired.
  */
+import { assert } from '../../../src/base/assert.js';
 import type { Prng } from '../../../src/base/prng.js';
 import type { ParityShards } from '../../../src/replication/parity-shards.js';
 import type { EccLife } from './ecc-life.js';
@@ -38,7 +39,12 @@ export class Flips {
     const { parity, number } = prng.pick(shards);
     const bytes = parity.shard(number);
     if (bytes === undefined) return undefined;
-    const flip = { host, parity, number, at: prng.below(bytes.length), mask: 1 << prng.below(8) };
+    return this.flip({ host, parity, number, at: prng.below(bytes.length), mask: 1 << prng.below(8) });
+  }
+
+  flip(flip: Flip): Flip {
+    const bytes = flip.parity.shard(flip.number);
+    assert(bytes !== undefined, 'a bit flips in a shard that exists');
     bytes[flip.at] = (bytes[flip.at] ?? 0) ^ flip.mask;
     this.flips.add(flip);
     return flip;

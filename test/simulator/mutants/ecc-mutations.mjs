@@ -7,6 +7,7 @@
 import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
+import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
 import { RETAINED_MUTATIONS } from './retained-mutations.mjs';
 import { RESERVATION_MUTATIONS } from './reservation-mutations.mjs';
@@ -130,8 +131,8 @@ export const ECC_MUTATIONS = [
     scenario: 'a miss of an earlier primary is used after a delete',
     breaks: 'I14: a primary takes no miss of an earlier one for its own',
     file: 'src/actors/ecc/local-group.ts',
-    find: 'new Decisions(primary, this.replica.epoch)',
-    put: 'new Decisions(primary, 0)',
+    find: 'new Decisions(primary, this.replica.epoch,',
+    put: 'new Decisions(primary, 0,',
   },
   {
     name: 'two-values-of-a-key-in-one-entry',
@@ -559,6 +560,7 @@ export const ECC_MUTATIONS = [
   },
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
+  ...RANGE_MUTATIONS,
   ...STAGED_MUTATIONS,
   ...RESERVATION_MUTATIONS,
   ...BACKUP_MUTATIONS,

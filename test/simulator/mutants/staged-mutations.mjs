@@ -71,7 +71,7 @@ export const STAGED_MUTATIONS = [
     breaks: 'I53: a step waits for its segments',
     scenario: 'a step needs segments of a dead primary',
     file: 'src/actors/ecc/transactions/batch-writes.ts',
-    find: 'if (needed.length > 0) return this.rebuild(applying, needed);',
+    find: 'if (needed.length > 0) return this.decode(applying, needed);',
     put: '',
   },
   {

@@ -277,7 +277,7 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: an apply waits for the segments that it needs',
     scenario: 'an apply needs a segment of a dead primary',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: 'if (!steps.hasSegments(pending, write)) return;',
+    find: 'if (!steps.hasRecords(pending, write)) return;',
     put: '',
   },
   {
@@ -285,8 +285,8 @@ export const TRANSACTION_MUTATIONS = [
     breaks: 'I43: an apply is never refused',
     scenario: 'memory fills up and the epoch changes before the apply',
     file: 'src/actors/ecc/transactions/participant.ts',
-    find: 'if (!steps.hasSegments(pending, write))',
-    put: 'if (!steps.hasSegments(pending, write) || !this.admits(pending, write, nowMs))',
+    find: 'if (!steps.hasRecords(pending, write))',
+    put: 'if (!steps.hasRecords(pending, write) || !this.admits(pending, write, nowMs))',
   },
   {
     name: 'flush-passes-intents',

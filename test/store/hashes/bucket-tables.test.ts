@@ -8,7 +8,8 @@ import { pageIn } from '../../../src/store/hashes/hash-answers.js';
 import { NO_CAP } from '../../../src/store/reclaim/memory-cap.js';
 import { ALWAYS, type FieldQuery, type HashChange, type KeyWrite } from '../../../src/store/requests.js';
 import { SegmentKvStore } from '../../../src/store/segment-kv-store.js';
-import { segmentsNeeded } from '../../../src/store/segments-needed.js';
+import { recordsNeeded } from '../../../src/store/records-needed.js';
+import { segmentOf } from '../../../src/store/segments/layout.js';
 import { runs } from '../../support/effort.js';
 import { leftoversIn } from '../../support/leftovers.js';
 
@@ -66,7 +67,7 @@ class Collection {
       }
       return numbers.length > 0;
     };
-    while (restore(segmentsNeeded(segmentStore, write)));
+    while (restore([...new Set(recordsNeeded(segmentStore, write).map(segmentOf))]));
     this.store.apply(write);
     restore([...dropped.keys()]);
   }

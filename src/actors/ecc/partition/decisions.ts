@@ -14,7 +14,7 @@ import type {
   WriteReply,
   WriteRequest,
 } from '../../../store/requests.js';
-import { segmentsNeeded } from '../../../store/segments-needed.js';
+import { recordsNeeded } from '../../../store/records-needed.js';
 import type { FragmentRun } from '../../../store/segments/values.js';
 import type { LedPartition } from '../replica.js';
 
@@ -25,9 +25,14 @@ export class Decisions {
   private readonly primary: LedPartition;
   readonly misses: NotedMisses;
   private readonly decisions: KvDecisions;
+  private readonly timeMs: (() => number) | undefined;
 
-  /** @param epoch The epoch in which the primary took over. */
-  constructor(primary: LedPartition, epoch: number) {
+  /**
+   * @param epoch The epoch in which the primary took over.
+   * @param timeMs Returns the log time.
+   */
+  constructor(primary: LedPartition, epoch: number, timeMs?: () => number) {
+    this.timeMs = timeMs;
     this.primary = primary;
     this.misses = new NotedMisses(epoch);
     this.decisions = new KvDecisions({
@@ -40,15 +45,15 @@ export class Decisions {
   }
 
   /**
-   * Returns the sealed segments that the request needs and whose bytes are not local, or at least the first of them.
+   * Returns the locations of the records that the request needs and that are not local, or at least the first of them.
    * @param isChecked Whether the data that it will read has already been verified against what was sealed.
    */
-  segmentsNeeded(request: KvRequest, isChecked = false): readonly number[] {
+  recordsNeeded(request: KvRequest, isChecked = false): readonly number[] {
     const { store } = this.primary;
-    if (!isChecked) return segmentsNeeded(store, request);
+    if (!isChecked) return recordsNeeded(store, request, this.timeMs);
     const { checksBytes } = store.partition;
     store.partition.checksBytes = false;
-    const needed = segmentsNeeded(store, request);
+    const needed = recordsNeeded(store, request, this.timeMs);
     store.partition.checksBytes = checksBytes;
     return needed;
   }

@@ -98,7 +98,7 @@ export class FastPath {
   private isAvailable(request: Parameters<ReadKey>[0]): boolean {
     const { primary, decisions } = this.deps;
     const { store } = primary;
-    if (decisions.segmentsNeeded(request).length > 0) return false;
+    if (decisions.recordsNeeded(request).length > 0) return false;
     return store.values.expiringBytes === 0 || store.lookUp(request.key, this.nowMs) !== 'expired';
   }
 }

@@ -15,12 +15,13 @@ import type { PieceSizes } from '../../data/piece-sizes.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import type { Slices } from '../../runtime/slices.js';
 import type { NearHolds } from './near-holds.js';
-import type { SegmentRebuilder } from '../ports.js';
+import type { Rebuilder } from '../ports.js';
 import type { ReadConfirmation } from '../read-confirmation.js';
 import type { LedPartition } from '../replica.js';
 import type { TransactionDeps } from '../transactions/transaction-deps.js';
 import type { Decisions } from './decisions.js';
 import type { PartitionClock } from '../../../store/log/log-clock.js';
+import type { RequestRecords } from './request-records.js';
 
 export interface PartitionServiceDeps {
   readonly position: number;
@@ -34,7 +35,7 @@ export interface PartitionServiceDeps {
   readonly scripts?: ScriptEngine | undefined;
   readonly watch?: KeyWatch | undefined;
   readonly holds?: NearHolds | undefined;
-  readonly rebuilder: SegmentRebuilder;
+  readonly rebuilder: Rebuilder;
   readonly lease: { readonly isHeld: boolean };
   /** If undefined, the lease suffices for reads. */
   readonly confirmation?: Pick<ReadConfirmation, 'confirm'> | undefined;
@@ -92,8 +93,7 @@ export interface Serving {
    * waits.
    */
   wait(pending: PendingRequest, resume: () => void): void;
-  /** Calls `resume` when the bytes of these segments are available locally. */
-  rebuild(pending: PendingRequest, numbers: readonly number[], resume: () => void): void;
+  readonly records: RequestRecords;
   /** Gives up a request that this primary can no longer answer. */
   giveUp(pending: PendingRequest): void;
   onProgress(): void;

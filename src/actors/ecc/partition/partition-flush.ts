@@ -79,7 +79,7 @@ export class PartitionFlush {
     }
     const total = removed + result.removed;
     const lastIndex = Math.max(index, last);
-    const { nextTag, missing } = result;
+    const { nextTag, missing, required } = result;
     if (nextTag === undefined) {
       return this.service.respond(
         pending,
@@ -88,8 +88,10 @@ export class PartitionFlush {
         lastIndex === primary.lastIndex,
       );
     }
-    if (missing.length > 0) this.service.rebuild(pending, missing, goOn(nextTag, total, lastIndex));
-    else slices.add(goOn(nextTag, total, lastIndex));
+    const { records } = this.service;
+    if (nextTag !== fromTag) records.release(pending);
+    const resume = goOn(nextTag, total, lastIndex);
+    if (!records.tryReadAhead(pending, { part: 'record', locations: missing, required }, resume)) slices.add(resume);
   }
 }
 

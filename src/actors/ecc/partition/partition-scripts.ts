@@ -43,10 +43,10 @@ interface Way {
 type ScriptedWrite = Extract<KeyWrite, { readonly type: 'transaction' }>;
 
 /**
- * A script that has missed this many parts of one key is doing more than descending its pages, so the entire key is
- * fetched.
+ * A script restarts for each part that it misses, so n misses cost about as much as decoding n² times this many bytes.
+ * Once that reaches the size of a key, all of the key is decoded.
  */
-const PARTS_BEFORE_WHOLE = 8;
+const RESTART_BYTES = 8 * 1024;
 
 /** A program with more keys is unlikely to need only those of this partition, as `BRPOP` often does. */
 const FEW_KEYS = 8;
@@ -112,7 +112,10 @@ export class PartitionScripts {
 
   private fetchPart(pending: PendingRequest, part: KeyRequest): void {
     const before = this.keysNeeded.get(pending) ?? [];
-    const readsMuch = before.filter(({ key }) => bytesEqual(key, part.key)).length === PARTS_BEFORE_WHOLE;
+    const { store } = this.deps.primary;
+    const misses = before.filter(({ key }) => bytesEqual(key, part.key)).length;
+    const exists = misses > 0 && store.lookUp(part.key, store.clockMs) === 'hit';
+    const readsMuch = exists && misses ** 2 * RESTART_BYTES >= store.entry.valueBytes;
     this.keysNeeded.set(pending, [...before, part, ...(readsMuch ? [asWhole(part.key)] : [])]);
     this.way.attempt(pending);
   }
@@ -129,7 +132,7 @@ export class PartitionScripts {
     const read: ReadKey = (part) => {
       if (!this.isOwn(part.key) || this.way.locks.blocks(part.key, request.script.readsOnly))
         throw new KeyNeeded(part.key);
-      if (decisions.segmentsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
+      if (decisions.recordsNeeded(part).length > 0 || decisions.isAboutLost(part)) throw new KeyNeeded(part.key, part);
       return decisions.read(part, nowMs);
     };
     const isLong = isLongScript(request);
@@ -159,7 +162,7 @@ export class PartitionScripts {
     if (refusal !== undefined) return pending.failed(refusal);
     // It leaves out what it has deleted without finding it.
     if (isLong) decisions.forgetMisses();
-    const missing = requests.find((part) => decisions.segmentsNeeded(part).length > 0);
+    const missing = requests.find((part) => decisions.recordsNeeded(part).length > 0);
     if (missing !== undefined) return this.fetchPart(pending, missing);
     const effects = { type: 'transaction', key: request.key, unchanged, requests, events } as const;
     const write = mayUseReserve ? { ...effects, mayUseReserve } : effects;

@@ -1,13 +1,14 @@
 /**
  * Executes any request for a partition of which this node is primary; partition-service.ts handles the fast path. A
  * request that cannot execute now waits and then restarts from its lookup. That happens while the primary is not
- * serving or not accepting writes, while memory is being reclaimed, and while segments are being rebuilt.
+ * serving or not accepting writes, while memory is being reclaimed, and while records are being decoded.
  */
 import { MalformedBytes } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { costOfPatches, patchRefusal } from '../../../store/commands/patch-cost.js';
 import { isWrite, type KeyWrite, type KvReply, type KvRequest } from '../../../store/requests.js';
+import { pageNeeds } from '../../../store/scan/page-needs.js';
 import type { ScanRequest } from '../../../store/scan/scan-page.js';
 import { isMessage, isScripted, type ScriptedTransaction } from '../../../store/scripts.js';
 import type { WriteCost } from '../../../store/write-cost.js';
@@ -45,8 +46,6 @@ export class SlowPath {
   private readonly scripts: PartitionScripts;
   private readonly checks: CollectionChecks;
   private readonly oldValues: OldValues;
-  /** The numbers of the segments that were rebuilt for each request. */
-  private readonly fetched = new WeakMap<PendingRequest, readonly number[]>();
   /** When each write first had to wait for memory. */
   private readonly askedForMemory = new WeakMap<PendingRequest, number>();
 
@@ -122,7 +121,7 @@ export class SlowPath {
     this.locks.end();
   }
 
-  attempt(pending: PendingRequest, hasFetched = false): void {
+  attempt(pending: PendingRequest): void {
     const { primary, decisions, clock } = this.deps;
     if (pending.settled) return;
     if (this.service.hasEnded) return this.deps.giveBack(pending);
@@ -143,7 +142,7 @@ export class SlowPath {
     if (this.reservations.holdsUp(pending)) return;
     switch (request.type) {
       case 'scan':
-        return this.scan(pending, request, hasFetched);
+        return this.scan(pending, request);
       case 'count':
         return this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
       case 'flush':
@@ -160,14 +159,11 @@ export class SlowPath {
     return true;
   }
 
-  /** Returns whether the segments that the request needs are local. If not, it starts again once they are rebuilt. */
-  hasSegments(pending: PendingRequest, request: KvRequest, isChecked = false): boolean {
-    const needed = this.deps.decisions.segmentsNeeded(request, isChecked);
+  /** Returns whether the records that the request needs are local. If not, it starts again once they are decoded. */
+  hasRecords(pending: PendingRequest, request: KvRequest, isChecked = false): boolean {
+    const needed = this.deps.decisions.recordsNeeded(request, isChecked);
     if (needed.length === 0) return true;
-    // Earlier ones are kept, because the head of a large value and its fragments must be local at the same time.
-    const all = [...new Set([...(this.fetched.get(pending) ?? []), ...needed])];
-    this.fetched.set(pending, all);
-    this.service.rebuild(pending, all, () => this.attempt(pending));
+    this.service.records.fetch(pending, needed, () => this.attempt(pending));
     return false;
   }
 
@@ -181,7 +177,7 @@ export class SlowPath {
     adoptFormats(this.deps);
     const check = this.checks.of(pending, request);
     if (check === 'in progress') return;
-    if (!this.hasSegments(pending, request, check !== 'none')) return;
+    if (!this.hasRecords(pending, request, check !== 'none')) return;
     const { store } = primary;
     const nowMs = clock.timeMs();
     if (isScripted(pending.request)) return this.scripts.run(pending, pending.request, nowMs);
@@ -227,15 +223,13 @@ export class SlowPath {
     return [...request.unchanged, ...request.requests].reduce((index, part) => Math.max(index, newest(part)), 0);
   }
 
-  /**
-   * @param hasFetched Whether the segments for the page were already fetched once, in which case the page may be short.
-   */
-  private scan(pending: PendingRequest, request: ScanRequest, hasFetched = false): void {
+  private scan(pending: PendingRequest, request: ScanRequest): void {
     const { primary, decisions, clock } = this.deps;
     this.upkeep.step(); // what is over and left out must be gone for a later primary as well (I2)
     try {
-      const needed = decisions.segmentsNeeded(hasFetched ? { ...request, limit: 1 } : request);
-      if (needed.length > 0) return this.service.rebuild(pending, needed, () => this.attempt(pending, true));
+      const { records } = this.service;
+      const needs = pageNeeds(primary.store, request, records.countOf(pending));
+      if (records.tryReadAhead(pending, needs, () => this.attempt(pending))) return;
       this.service.respond(pending, decisions.read(request, clock.timeMs()), primary.lastIndex, false);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
@@ -272,6 +266,8 @@ export class SlowPath {
     if (verdict instanceof DcacheError) pending.failed(verdict);
     else if (verdict !== 'now') {
       this.askedForMemory.set(pending, askedAtMs);
+      // Its decoded records may occupy the very memory that it waits for.
+      this.service.records.release(pending);
       this.waitForSpace(pending, verdict);
     }
     return verdict === 'now';

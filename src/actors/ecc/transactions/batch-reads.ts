@@ -20,8 +20,8 @@ import { onBatchProgress } from './resolver.js';
 const PART_BYTES = LIMITS.valuePieceBytes;
 /** A response ends after about this many keys and fields, so that other requests are served in between. */
 const ITEMS_PER_RESPONSE = 1_024;
-/** The most segments that are rebuilt together for one read or step, unless it cannot be divided. */
-export const MAX_REBUILT_SEGMENTS = 16;
+/** The most records that are decoded together for one read or step, unless it cannot be divided. */
+export const MAX_DECODED_RECORDS = 256;
 
 export class BatchReads {
   private readonly deps: Pick<ParticipantDeps, 'partition' | 'service' | 'steps' | 'locks'>;
@@ -45,7 +45,7 @@ export class BatchReads {
     const read = { type: 'inspect', key } as const;
     if (grant === undefined || !this.mayRead || !locks.isFreeFor(grant, key)) return undefined;
     const nowMs = partition.clock.timeMs();
-    if (partition.decisions.segmentsNeeded(read).length > 0 || this.isOver(read, nowMs)) return undefined;
+    if (partition.decisions.recordsNeeded(read).length > 0 || this.isOver(read, nowMs)) return undefined;
     const snapshot = this.lock(grant, key, { nowMs, mostBytes: 0, horizonMs });
     // Only the response to a message can wait for near caches (I41).
     return areOver(partition.holds?.recallsOf([read]) ?? NO_INVALIDATIONS) ? (snapshot ?? null) : undefined;
@@ -56,7 +56,7 @@ export class BatchReads {
     const { decisions } = this.deps.partition;
     const batch = this.deps.locks.table.grants.get(id)?.batch;
     if (batch === undefined || !this.mayRead) return undefined;
-    if (decisions.segmentsNeeded(read).length > 0 || decisions.isAboutLost(read)) return undefined;
+    if (decisions.recordsNeeded(read).length > 0 || decisions.isAboutLost(read)) return undefined;
     return decisions.read(read, batch.readTimeMs);
   }
 
@@ -72,9 +72,9 @@ export class BatchReads {
     const reads = request.requests;
     const [first] = reads;
     assert(first !== undefined, 'a message names a key');
-    const isDivisible = namesOfRead(first) > 1 && decisions.segmentsNeeded(first).length > MAX_REBUILT_SEGMENTS;
-    const leading = reads.slice(0, MAX_REBUILT_SEGMENTS).filter((read) => read === first || read.type === 'inspect');
-    if (!isDivisible && !steps.hasSegments(pending, { ...request, requests: leading })) return;
+    const isDivisible = namesOfRead(first) > 1 && decisions.recordsNeeded(first).length > MAX_DECODED_RECORDS;
+    const leading = reads.slice(0, MAX_DECODED_RECORDS).filter((read) => read === first || read.type === 'inspect');
+    if (!isDivisible && !steps.hasRecords(pending, { ...request, requests: leading })) return;
     if (locks.holdsUpLock(pending, message, reads)) return;
     if (service.isDraining) return steps.waitToAttempt(pending);
     const grant = held ?? locks.table.open(message, new BatchGrant(nowMs));
@@ -88,7 +88,7 @@ export class BatchReads {
     if (isDivisible) response.varint(0);
     for (const read of isDivisible ? [] : reads) {
       const isFull = response.length >= PART_BYTES || items >= ITEMS_PER_RESPONSE;
-      if (read !== first && (isFull || decisions.segmentsNeeded(read).length > 0)) break;
+      if (read !== first && (isFull || decisions.recordsNeeded(read).length > 0)) break;
       items += namesOfRead(read);
       // The owner's clock decides what has expired, and the removal is logged (I2).
       if (this.isOver(read, nowMs)) service.change(() => decisions.removeIfOver(read, nowMs));

@@ -15,8 +15,9 @@ import { type BatchStep, executeStaged, joinEdits } from '../../../store/staged/
 import { canSuspend, suspendTtl } from '../../../store/staged/suspended-ttls.js';
 import { costOfWrite, type WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
+import type { RecordHold } from '../ports.js';
 import { type BatchGrant, batchNoteName, intentOfBatch } from './batch-grant.js';
-import { MAX_REBUILT_SEGMENTS } from './batch-reads.js';
+import { MAX_DECODED_RECORDS } from './batch-reads.js';
 import type { Grant } from './lock-table.js';
 import { beginResponse } from './messages.js';
 import { asWrite, type ParticipantDeps, refuse, reply, respondAfter } from './participation.js';
@@ -43,9 +44,9 @@ interface Applying {
   upload?: { readonly run: FragmentRun; parts: number } | undefined;
   /** The indexes of its latest entries. */
   readonly indexes: number[];
-  /** The most writes in the next entry, and the segments that have been rebuilt for it. */
+  /** The most writes in the next entry, and the records that have been decoded for it. */
   maxWrites: number;
-  rebuilt: readonly number[];
+  hold?: RecordHold | undefined;
   /** The change of the partition's live bytes by the steps so far. */
   growthBytes: number;
   waitsForMemorySinceMs?: number | undefined;
@@ -79,7 +80,7 @@ export class BatchWrites {
     if (!batch.staged.accepts(planned.number)) return refuse(pending);
     const { kind, keys, suspended, data, reservedBytes: growthBytes } = decodePiece(planned.bytes);
     const write = asWrite(key, { ...NO_EFFECTS, writes: suspended.map(suspendTtl) });
-    if (!steps.hasSegments(pending, write)) return;
+    if (!steps.hasRecords(pending, write)) return;
     if (!suspended.every((each) => canSuspend(primary.store, each, nowMs))) return refuse(pending);
     // A note holds most of the memory that its step will need, but those of a large value are freed only after it is written.
     const reservedBytes =
@@ -113,7 +114,7 @@ export class BatchWrites {
     const { batch, intent } = grant;
     if (intent === undefined || batch?.staged.isResolved !== true || batch.isApplying) return;
     batch.isApplying = true;
-    this.later({ grant, batch, intent, indexes: [], maxWrites: Infinity, rebuilt: [], growthBytes: 0 });
+    this.later({ grant, batch, intent, indexes: [], maxWrites: Infinity, growthBytes: 0 });
   }
 
   private later(applying: Applying, delayMs = 0): void {
@@ -128,7 +129,7 @@ export class BatchWrites {
     const { partition, service } = this.deps;
     const { primary, decisions, clock } = partition;
     const { batch, indexes } = applying;
-    if (service.hasEnded) return;
+    if (service.hasEnded) return releaseRecords(applying);
     if (!primary.serving || service.isDraining || partition.diskTrouble?.() !== undefined)
       return this.later(applying, RETRY_MS);
     if (primary.isFull || (indexes.at(-MAX_UNCOMMITTED_STEPS) ?? 0) > primary.commitIndex)
@@ -143,9 +144,9 @@ export class BatchWrites {
       const write = asWrite(applying.intent.homeKey, { ...NO_EFFECTS, writes });
       applying.maxWrites = Math.max(1, count);
       // An edit takes a bucket that is not local for a lost one, and deletes its collection.
-      const needed = decisions.segmentsNeeded(write);
-      if (needed.length > MAX_REBUILT_SEGMENTS && count > 1) continue;
-      if (needed.length > 0) return this.rebuild(applying, needed);
+      const needed = decisions.recordsNeeded(write);
+      if (needed.length > MAX_DECODED_RECORDS && count > 1) continue;
+      if (needed.length > 0) return this.decode(applying, needed);
       const costBytes = this.costOf(write, nowMs);
       if (costBytes > Math.max(0, primary.memory.allowanceBytes) && count > 1) continue;
       if (!this.waitsForMemory(applying, costBytes)) this.apply(applying, step, writes, count, nowMs);
@@ -213,7 +214,7 @@ export class BatchWrites {
 
   private onLogged(applying: Applying, index: number): void {
     if (applying.indexes.push(index) > MAX_UNCOMMITTED_STEPS) applying.indexes.shift();
-    applying.rebuilt = [];
+    releaseRecords(applying);
     applying.waitsForMemorySinceMs = undefined;
     onBatchProgress(applying.grant, this.deps.partition.scheduler.nowMs());
   }
@@ -231,15 +232,13 @@ export class BatchWrites {
     return waits;
   }
 
-  private rebuild(applying: Applying, needed: readonly number[]): void {
+  private decode(applying: Applying, needed: readonly number[]): void {
     const { rebuilder, position, logger, scheduler } = this.deps.partition;
-    // Earlier ones are kept, because the head of a value and its other records must be local at the same time.
-    applying.rebuilt = [...new Set([...applying.rebuilt, ...needed])];
-    rebuilder.rebuild(position, applying.rebuilt).then(
+    (applying.hold ??= rebuilder.hold(position)).fetch(needed, 'record').then(
       () => scheduler.soon(() => this.applyNext(applying)),
       (error: unknown) => {
-        logger.debug(errorFields(error), 'a staged batch waits for segments');
-        applying.rebuilt = [];
+        logger.debug(errorFields(error), 'a staged batch waits for records');
+        releaseRecords(applying);
         applying.maxWrites = 1;
         this.later(applying, RETRY_MS);
       },
@@ -265,4 +264,9 @@ export class BatchWrites {
     news.announced = undefined;
     return index;
   }
+}
+
+function releaseRecords(applying: Applying): void {
+  applying.hold?.release();
+  applying.hold = undefined;
 }

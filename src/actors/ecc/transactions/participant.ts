@@ -79,7 +79,7 @@ export class Participant {
     // a write that needs its old value.
     const keys = grant.mode === 'mark' ? [...grant.keys.values()] : keysNeededBy(effects, grant);
     const parts = keys.flatMap(({ key, version }): KeyRequest[] => (version === 0 ? [] : [{ type: 'inspect', key }]));
-    if (!steps.hasSegments(pending, { ...request, requests: [...parts, ...effects.writes] })) return;
+    if (!steps.hasRecords(pending, { ...request, requests: [...parts, ...effects.writes] })) return;
     if (!keys.every((granted) => this.isAsGranted(grant, granted, nowMs))) return refuse(pending);
     if (type === 'validate') this.onValidate(pending, grant);
     else if (type === 'prepare') this.onPrepare(pending, request.key, grant, effects, nowMs);
@@ -98,7 +98,7 @@ export class Participant {
     const { primary, decisions, holds, watch, scheduler, transactions } = partition;
     const { store } = primary;
     const reads = request.requests;
-    if (!steps.hasSegments(pending, request) || locks.holdsUpLock(pending, message, reads)) return;
+    if (!steps.hasRecords(pending, request) || locks.holdsUpLock(pending, message, reads)) return;
     // The owner's clock decides what has expired, and the removal is logged (I2).
     const over = reads.filter(
       (read) =>
@@ -168,7 +168,7 @@ export class Participant {
     const intent: Intent = { type: 'intent', homeKey: grant.homeKey, keys, patchedKeys, onCommit, onAbort };
     const bytes = encodeRecord(intent);
     // Members hold the intent in their log and as a note.
-    if (!this.deps.steps.hasSegments(pending, write) || !this.admits(pending, write, nowMs, 2 * bytes.length)) return;
+    if (!this.deps.steps.hasRecords(pending, write) || !this.admits(pending, write, nowMs, 2 * bytes.length)) return;
     const isLimited = primary.memory.allowanceBytes < Infinity;
     const reservedBytes = isLimited ? Math.ceil(costOfWrite(primary.store, write, nowMs).bytes) : 0;
     const index = this.logAnnounced(asWrite(key, { ...NO_EFFECTS, writes: onPrepare }), nowMs, () =>
@@ -226,7 +226,7 @@ export class Participant {
       const isMissing = (patched: Uint8Array): boolean => primary.store.lookUp(patched, nowMs) === 'miss';
       const effects = intent && (type === 'commit' ? effectsOfCommit(intent, isMissing) : intent.onAbort);
       const write = asWrite(key, effects ?? NO_EFFECTS);
-      if (!steps.hasSegments(pending, write)) return;
+      if (!steps.hasRecords(pending, write)) return;
       index = this.logAnnounced(write, nowMs, () => primary.setNote(intent === undefined ? NO_NOTE : id, undefined));
       if (grant !== undefined) locks.table.release(grant);
     }

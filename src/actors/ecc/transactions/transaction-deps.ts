@@ -30,7 +30,7 @@ export interface RequestSteps {
   attempt(pending: PendingRequest): void;
   waitToAttempt(pending: PendingRequest): void;
   /** Each of the next two returns false if the request has been parked or refused. */
-  hasSegments(pending: PendingRequest, request: KvRequest): boolean;
+  hasRecords(pending: PendingRequest, request: KvRequest): boolean;
   admits(pending: PendingRequest, write: KeyWrite, nowMs: number, extraBytes: number, cost?: WriteCost): boolean;
   /** Returns whether a write that cannot be refused lacks this much memory, and should keep waiting for it. */
   isMemoryExpected(bytes: number, sinceMs: number): boolean;

@@ -93,7 +93,10 @@ class Led {
       deletesKeysAtomically: () => true,
       largestWriteBytes: () => Infinity,
       pack: (write) => write,
-      rebuilder: { rebuild: () => Promise.reject(new Error('nothing is elsewhere')) },
+      rebuilder: {
+        hold: () => expect.unreachable('no record is missing'),
+        rebuild: () => Promise.reject(new Error('nothing is elsewhere')),
+      },
       clock: { timeMs: () => this.nowMs, maybeLogTime: () => false },
       isHindered: () => takesGeneralWay,
       shortage: () => void this.general++,

@@ -13,6 +13,7 @@ import type { DcacheError } from '../../../../src/base/errors.js';
 import { NULL_LOGGER } from '../../../../src/base/log.js';
 import { ValuePacker } from '../../../../src/compression/value-packer.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../../src/store/requests.js';
+import { locationAt, segmentOf } from '../../../../src/store/segments/layout.js';
 import { Repacking } from '../../../../src/store/segments/repacking.js';
 import { NO_STRIPE } from '../../../../src/store/segments/segment.js';
 import { KeyWatch } from '../../../../src/store/watch/key-watch.js';
@@ -85,8 +86,13 @@ export class ServedPartition {
   constructor() {
     const { primary, lease, scheduler } = this;
     this.decisions = new Decisions(primary, 1);
-    const segmentsNeeded = this.decisions.segmentsNeeded.bind(this.decisions);
-    this.decisions.segmentsNeeded = (...asked) => [...this.needed, ...segmentsNeeded(...asked)];
+    const recordsNeeded = this.decisions.recordsNeeded.bind(this.decisions);
+    this.decisions.recordsNeeded = (...asked) => [
+      ...this.needed.map((number) => locationAt(number, 0)),
+      ...recordsNeeded(...asked),
+    ];
+    const rebuild = (numbers: readonly number[]): Promise<void> =>
+      new Promise((resolve, reject) => this.rebuilds.push({ numbers, resolve, reject }));
     this.service = new PartitionService({
       position: 0,
       primary,
@@ -107,8 +113,13 @@ export class ServedPartition {
         onRecalled: () => this.service.onProgress(),
       }),
       rebuilder: {
-        rebuild: (_position, numbers) =>
-          new Promise((resolve, reject) => this.rebuilds.push({ numbers, resolve, reject })),
+        rebuild: (_position, numbers) => rebuild(numbers),
+        hold: () => ({
+          fetch: (locations) => rebuild([...new Set(locations.map(segmentOf))]),
+          affordable: ({ length }) => length,
+          count: () => 0,
+          release: () => undefined,
+        }),
       },
       lease,
       scheduler,

@@ -16,6 +16,7 @@ export interface ShardCheckerDeps {
 }
 
 export class ShardChecker {
+  rangeReplies = 0;
   private readonly deps: ShardCheckerDeps;
   private count = 0;
 
@@ -30,6 +31,7 @@ export class ShardChecker {
 
   onDelivery(from: GroupMember, messages: readonly DataMessage[]): void {
     for (const message of messages) {
+      if (message.type === 'range-reply') this.rangeReplies++;
       if (message.type !== 'shard-reply' || (message.parity === null && message.data.length === 0)) continue;
       this.count++;
       const { group, epoch } = message;

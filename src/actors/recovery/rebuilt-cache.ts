@@ -1,0 +1,108 @@
+/**
+ * A cache of the raw segments that an acting primary could do without because it has folded them: those that it has
+ * rebuilt or sealed itself. The bytes live in the store, and eviction drops them there, oldest first.
+ *
+ * I59: the cache yields to values. Its memory never counts as a shortage (replication/node-memory.ts), and is given up
+ * as soon as something else needs it.
+ */
+import type { NodeMemory } from '../../replication/node-memory.js';
+import type { SegmentTable } from '../../store/segments/segment-table.js';
+import type { Segment } from '../../store/segments/segment.js';
+
+interface Rebuilt {
+  readonly table: SegmentTable;
+  readonly bytes: number;
+}
+
+export class RebuiltCache {
+  private readonly memory: NodeMemory;
+  private readonly maxBytes: () => number;
+  private readonly onDropped: () => void;
+  private readonly entries = new Map<Segment, Rebuilt>();
+  private readonly pins = new Map<Segment, number>();
+  /** The segments that a learner's stream is about to send. They are evicted last, or each would be rebuilt repeatedly. */
+  readonly awaited = new Set<Segment>();
+  private heldBytes = 0;
+
+  /**
+   * @param maxBytes Returns the current capacity.
+   * @param onDropped Called when segment bytes have been dropped from a store.
+   */
+  constructor(memory: NodeMemory, maxBytes: () => number, onDropped: () => void) {
+    this.memory = memory;
+    this.maxBytes = maxBytes;
+    this.onDropped = onDropped;
+  }
+
+  /** Returns whether another `bytes` fit without evicting anything. */
+  hasSpaceFor(bytes: number): boolean {
+    return this.heldBytes + bytes <= this.maxBytes() && this.memory.hasCacheSpace('new', bytes);
+  }
+
+  /** Keeps the segments, even over budget, until the returned function is called. */
+  pin(segments: readonly Segment[]): () => void {
+    for (const segment of segments) this.pins.set(segment, (this.pins.get(segment) ?? 0) + 1);
+    return () => {
+      for (const segment of segments) {
+        const left = (this.pins.get(segment) ?? 0) - 1;
+        if (left > 0) this.pins.set(segment, left);
+        else this.pins.delete(segment);
+      }
+      this.makeSpace();
+    };
+  }
+
+  /** Adds `segment` of `table`, which must have its bytes and be folded. */
+  add(table: SegmentTable, segment: Segment): void {
+    if (this.entries.has(segment)) return;
+    const bytes = segment.heldBytes;
+    this.entries.set(segment, { table, bytes });
+    this.count(bytes);
+  }
+
+  /** Evicts segments until the cache is within its capacity and the node has enough free memory. */
+  makeSpace(): void {
+    const { memory } = this;
+    if (this.entries.size === 0) return;
+    const maxBytes = this.maxBytes();
+    for (const [segment, entry] of this.entries) {
+      if (this.heldBytes <= maxBytes && memory.hasCacheSpace('kept')) return;
+      if (!this.awaited.has(segment)) this.evict(segment, entry);
+    }
+    for (const [segment, entry] of [...this.entries].reverse()) {
+      if (memory.hasCacheSpace('awaited')) return;
+      this.evict(segment, entry);
+    }
+  }
+
+  /** Forgets the segments that the store has released or dropped itself. */
+  forgetGone(): void {
+    for (const [segment, entry] of this.entries) if (!isCached(segment, entry)) this.forget(segment, entry);
+  }
+
+  forgetAll(): void {
+    for (const [segment, entry] of this.entries) this.forget(segment, entry);
+  }
+
+  private evict(segment: Segment, entry: Rebuilt): void {
+    if (this.pins.has(segment)) return;
+    this.forget(segment, entry);
+    if (isCached(segment, entry)) entry.table.dropBytes(segment.number);
+    this.onDropped();
+  }
+
+  private forget(segment: Segment, { bytes }: Rebuilt): void {
+    this.entries.delete(segment);
+    this.awaited.delete(segment);
+    this.count(-bytes);
+  }
+
+  private count(bytes: number): void {
+    this.heldBytes += bytes;
+    this.memory.addCached(bytes);
+  }
+}
+
+function isCached(segment: Segment, { table }: Rebuilt): boolean {
+  return table.maybe(segment.number) === segment && segment.isRaw && segment.state === 'sealed';
+}
