@@ -140,10 +140,13 @@ export class GroupRoles {
       heldBytes += index.heldBytes + table.overheadBytes + state.log.heldBytes;
       promisedBytes += table.openGrowthBytes;
       transientBytes += state.log.heldBytes;
-      if (holding.role === 'primary') transientBytes += holding.primary.frameBytes;
-      // A data holder's grant ends when it becomes primary.
-      else if (this.parity === undefined) transientBytes += holding.receiver.promisedBytes;
-      if (holding.role === 'primary') heldBytes += holding.primary.frameBytes;
+      if (holding.role === 'primary') {
+        heldBytes += holding.primary.frameBytes;
+        transientBytes += holding.primary.frameBytes;
+      } else if (this.parity === undefined) {
+        // A data holder's grant ends when it becomes primary.
+        transientBytes += holding.receiver.promisedBytes;
+      }
     }
     return {
       heldBytes,

@@ -146,7 +146,10 @@ export class PartitionMaintenance {
     const isKnown = memory.isKnownSince(this.helpedAtMs);
     if (memory.isCalledOn && isKnown) {
       const { result } = this.deps.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, FOR_MEMBERS));
-      memory.onHelped(result || this.elsewhere.relieve(true));
+      // With `lru`, an acting primary may have to wait until the other primaries leave the stripes that it shares.
+      const { cap, partition } = primary.store;
+      const mayEvictLater = cap.policy === 'lru' && partition.table.droppedCount > 0;
+      memory.onHelped(result || this.elsewhere.relieve(true) || mayEvictLater);
       if (memory.isReleasing) this.helpedAtMs = nowMs;
     }
     // Where nobody writes, nobody would hear of it.

@@ -1,0 +1,25 @@
+import { expect, test, vi } from 'vitest';
+import { fromLatin1 } from '../../../../src/base/bytes.js';
+import { ServedPartition } from './served-partition.js';
+
+test.each([
+  ['lru', true],
+  ['ttl', false],
+] as const)(
+  'with %s, an acting primary that can free no shard yet expects to help a full member: %s',
+  (policy, expected) => {
+    const served = new ServedPartition();
+    const { store, memory } = served.primary;
+    store.set(fromLatin1('key'), fromLatin1('value'), 1, 0);
+    served.dropAll();
+    store.cap.policy = policy;
+    vi.spyOn(store.cap, 'frees').mockReturnValue(false);
+    vi.spyOn(store.cap, 'isShared').mockReturnValue(true);
+    const onHelped = vi.spyOn(memory, 'onHelped');
+    memory.isCalledOn = true;
+    memory.heardAtMs = 0;
+    served.service.upkeep.relieveMembers(1_024);
+    expect(served.rebuilds).toEqual([]);
+    expect(onHelped).toHaveBeenCalledExactlyOnceWith(expected);
+  },
+);
