@@ -148,12 +148,7 @@ export class GroupRoles {
         transientBytes += holding.receiver.promisedBytes;
       }
     }
-    return {
-      heldBytes,
-      promisedBytes,
-      transientBytes,
-      isDegraded: this.group.inSync.length < this.group.holders.length,
-    };
+    return { heldBytes, promisedBytes, transientBytes };
   }
 
   /** The Raft index of this node's current join attempt, or 0 if there is none. */

@@ -12,8 +12,6 @@ export interface MemorySums {
   readonly promisedBytes: number;
   /** The part of both that is freed without reclamation: log entries, and what only a resync needs. */
   readonly transientBytes?: number;
-  /** Whether a holder of the group is out of sync. */
-  readonly isDegraded?: boolean;
 }
 
 export class KeptSums {

@@ -63,11 +63,6 @@ const WARMER_SHARE = 4 / 5;
 /** The memory that a descending node frees at a time, in units. */
 const DESCENT_UNITS = 4;
 /**
- * An outage also takes memory that cannot be attributed to it, such as partly used pool regions. Nothing
- * is evicted for this share of the slack until it is over.
- */
-const OUTAGE_SLACK_SHARE = 1 / 4;
-/**
  * The share of the slack that cached segments leave free: `new` ones that are rebuilt for the cache, `kept` ones that
  * are in it, those that are rebuilt `ahead` of a learner's stream, and those that are then `awaited` by it. The gaps
  * keep one kind from displacing the next as soon as it is rebuilt.
@@ -418,13 +413,8 @@ export class NodeMemory {
 
   private get transientBytes(): number {
     let bytes = this.cached + this.buffers;
-    let isAnyDegraded = false;
-    for (const { sums } of this.users) {
-      const { transientBytes = 0, isDegraded = false } = sums.kept ?? sums.now;
-      bytes += transientBytes;
-      isAnyDegraded ||= isDegraded;
-    }
-    return isAnyDegraded && this.rules.policy !== 'noeviction' ? bytes + this.slackBytes * OUTAGE_SLACK_SHARE : bytes;
+    for (const { sums } of this.users) bytes += (sums.kept ?? sums.now).transientBytes ?? 0;
+    return bytes;
   }
 
   private get besideBytes(): number {

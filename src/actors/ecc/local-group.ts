@@ -230,11 +230,12 @@ export class LocalGroup implements GroupPort {
     this.hasDiskNews = true;
   }
 
-  /** Marks the raw segments that are also folded into parity shards as evictable. */
-  adoptFolded(): void {
+  /** Counts the raw segments that are also folded as cached, and drops those whose memory is needed. */
+  trimCache(): void {
     this.services.forEach((service, position) => {
       if (service !== undefined) this.recovery.adoptFolded(position);
     });
+    this.recovery.trimCache();
   }
 
   /** Yields the stripes whose segment this node, as a data holder, should have but lacks. */

@@ -77,7 +77,7 @@ export class LocalGroups {
       memory,
       () => this.reclaimable,
       () => deps.scheduler.nowMs(),
-      () => this.groups.forEach(({ recovery }) => recovery.trimCache()),
+      () => this.groups.forEach((group) => group.trimCache()),
     );
     this.slices = new Slices(scheduler);
     this.steps = new GroupSteps({
@@ -325,8 +325,8 @@ export class LocalGroups {
       if (!group.defersUpkeep) for (const service of group.led()) this.keepUp(service);
     }
     for (const group of this.groups.values()) group.upkeep();
-    if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0 && !this.deps.spec.memory.isShort) return;
-    for (const group of this.groups.values()) group.adoptFolded();
+    if (this.upkeeps++ % UPKEEPS_PER_ADOPTION !== 0) return;
+    for (const group of this.groups.values()) group.trimCache();
     if (this.lacksInherited) this.repairRestored();
   }
 

@@ -84,11 +84,12 @@ export class DegradedReads implements SegmentRebuilder {
    */
   adoptFolded(position: number): void {
     const { replica } = this.deps;
+    const { parity } = replica;
     const table = replica.state(position)?.store.table;
-    if (table === undefined || replica.parity === undefined) return;
+    if (table === undefined || parity === undefined) return;
     for (const segment of table.all()) {
       const { number, state, isRaw, checksum } = segment;
-      if (state !== 'sealed' || !isRaw || !replica.parity.has(position, number, checksum)) continue;
+      if (state !== 'sealed' || !isRaw || !parity.has(position, number, checksum)) continue;
       this.cache.add(table, segment);
     }
     this.cache.makeSpace();

@@ -8,6 +8,7 @@
 import type { NodeMemory } from '../../replication/node-memory.js';
 import type { SegmentTable } from '../../store/segments/segment-table.js';
 import type { Segment } from '../../store/segments/segment.js';
+import { REGION_BYTES } from '../../store/segments/slab-pool.js';
 
 interface Rebuilt {
   readonly table: SegmentTable;
@@ -65,6 +66,11 @@ export class RebuiltCache {
     const { memory } = this;
     if (this.entries.size === 0) return;
     const maxBytes = this.maxBytes();
+    if (memory.isShort) {
+      // A small segment may keep a whole region of the pool in use, which is more than it is accounted for.
+      for (const [segment, entry] of this.entries)
+        if (entry.bytes < REGION_BYTES && !this.awaited.has(segment)) this.evict(segment, entry);
+    }
     for (const [segment, entry] of this.entries) {
       if (this.heldBytes <= maxBytes && memory.hasCacheSpace('kept')) return;
       if (!this.awaited.has(segment)) this.evict(segment, entry);
