@@ -81,6 +81,17 @@ describe.each(SHAPES)('in %s', (_, shape) => {
     },
   );
 
+  test('a concurrent transaction of one BLPOP takes nothing, at any node', async () => {
+    const { reply } = await block('n2', 'BLPOP a 0');
+    const state = { isPushed: false };
+    const rivals = (await Promise.all(cluster.founders.map(connect))).map(async (socket) => {
+      while (!state.isPushed)
+        expect(await pipeline(socket, ['MULTI', 'BLPOP a 0', 'EXEC'])).toEqual(['OK', 'QUEUED', [null]]);
+    });
+    await Promise.all([...rivals, lastReply(producer, 'RPUSH a job').then(() => (state.isPushed = true))]);
+    expect(await reply).toContain('job');
+  });
+
   test.each(['c', 'a'])('an element has passed through two BLMOVE to %s', async (last) => {
     const moves = [await block('n2', 'BLMOVE a b LEFT LEFT 0'), await block('n3', `BLMOVE b ${last} LEFT LEFT 0`)];
     await lastReply(producer, 'RPUSH a job');

@@ -22,7 +22,7 @@ import { isDirectCall, runDirectTransaction } from './direct-transaction.js';
 import { keysAmong } from './key-arguments.js';
 import { Pace } from './pacing.js';
 import { isTooLarge } from './program-request.js';
-import { isEval, usesKeys, writes } from './queued-commands.js';
+import { isBlockingPop, isEval, usesKeys, writes } from './queued-commands.js';
 import { NoMemoryToStage } from './staged-request.js';
 import { argumentBytes, elementsAmong, exceeds, needsStaging } from './unit-size.js';
 import { ANY_KEY, routingKeys } from './unstorable-keys.js';
@@ -123,7 +123,7 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const direct = isStaged ? undefined : await tryDirect(client, ask, unit);
   if (direct !== undefined) return direct;
   const pace = new Pace();
-  const commands = await pace.through(mapPaced(sent, wordsOf));
+  const commands = withGuard(client, sent, await pace.through(mapPaced(sent, wordsOf)));
   const mayRetry =
     !isStaged ||
     (Math.max(sent.length, keys.length) <= LIMITS.maxTransactionRequests && unit.bytes <= LIMITS.maxTransactionBytes);
@@ -139,7 +139,21 @@ async function send(client: RedisClient, ask: Ask, unit: Unit): Promise<Outcome>
   const replies = await executeAtomically(client, ask, keys, list);
   if (typeof replies === 'string') return replies;
   if ('refused' in replies) return { refusal: { type: 'written', bytes: replies.refused }, isForSize: true };
-  return pace.through(mapPaced(replies, (bytes): Reply => ({ type: 'written', bytes })));
+  return pace.through(mapPaced(replies.slice(0, sent.length), (bytes): Reply => ({ type: 'written', bytes })));
+}
+
+type CommandWords = readonly (readonly Uint8Array[])[];
+
+/**
+ * A primary takes a program of one blocking command for that of a woken client, which may pop reserved elements (I56 c).
+ * A second command, whose reply is dropped, makes such a transaction wait like any other.
+ */
+function withGuard({ node }: RedisClient, sent: readonly Step[], commands: CommandWords): CommandWords {
+  const [only] = sent;
+  const key = sent.length === 1 && only !== undefined && isBlockingPop(only.queued) ? only.keys?.[0] : undefined;
+  return key === undefined || !node.service.features.reservations
+    ? commands
+    : [...commands, [Buffer.from('exists'), key]];
 }
 
 const ENCODED_NAMES = new Map<string, readonly Uint8Array[]>();

@@ -18,3 +18,7 @@ export const writesAllKeys = (queued: QueuedCommand): boolean => !usesKeys(queue
 /** Returns whether the command may run although its transaction is then aborted. */
 export const isHarmless = (queued: QueuedCommand): boolean =>
   !usesKeys(queued) && (queued.command.flags.includes('readonly') || queued.command.name === 'script');
+
+export function isBlockingPop({ command: { flags, group } }: QueuedCommand): boolean {
+  return flags.includes('blocking') && (group === 'list' || group === 'zset');
+}

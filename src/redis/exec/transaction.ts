@@ -15,7 +15,15 @@ import { CommandError, crossSlot } from './command.js';
 import { forEachKey } from './multi-key.js';
 import { isMultiKey } from './multi-key-command.js';
 import { Pace } from './pacing.js';
-import { isEval, isHarmless, isOfConnection, usesKeys, writes, writesAllKeys } from './queued-commands.js';
+import {
+  isBlockingPop,
+  isEval,
+  isHarmless,
+  isOfConnection,
+  usesKeys,
+  writes,
+  writesAllKeys,
+} from './queued-commands.js';
 import { argumentBytes, limitRefusal } from './unit-size.js';
 import { isSameAsWatched, seeKey } from './watched-keys.js';
 
@@ -82,8 +90,8 @@ function preambleLength(queued: readonly QueuedCommand[]): number {
 }
 
 async function runUnguarded(client: RedisClient, queued: readonly QueuedCommand[]): Promise<Reply> {
-  if (!hasSeveralRequests(queued)) return oneByOne(client, queued);
-  const { stagedBatches } = client.node.service.features;
+  const { stagedBatches, reservations } = client.node.service.features;
+  if (!hasSeveralRequests(queued) && !(reservations && queued.some(isBlockingPop))) return oneByOne(client, queued);
   const mayBeAtomic = stagedBatches || isAtomicWithoutStaging(queued);
   const outcome = mayBeAtomic ? await tryAtomically(client, queued, []) : undefined;
   if (typeof outcome === 'object') {
