@@ -48,7 +48,7 @@ export interface WriteCost {
 
 const FREE: WriteCost = { bytes: 0, grows: false };
 
-/** Returns the cost of a write. It looks up the key, whose segments must be local. */
+/** Returns the cost of a write. It looks up the key, whose records must be local. */
 export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: number): WriteCost {
   if (request.type === 'transaction') return costOfTransaction(store, withoutLastDeletes(request.requests), nowMs);
   const command = keyCommandOf(request);

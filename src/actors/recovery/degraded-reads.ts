@@ -4,9 +4,9 @@
  * first sufficient set of replies (segment-solver.ts). If the replies do not determine the segment, it retries after a
  * pause and reads everything again, since stripes change meanwhile.
  *
- * The store receives the bytes only if it still lacks that same segment. They remain cached within a budget, and the
- * oldest are evicted first, except those that a request is waiting for. Requests for one segment share a rebuild. Few
- * rebuilds run concurrently, and urgent ones go first. Recovery owns one instance per group.
+ * The store receives the bytes only if it still lacks that same segment. They remain cached while memory allows
+ * (rebuilt-cache.ts). Callers that need the same segment share a rebuild. Few rebuilds run concurrently, and urgent ones
+ * go first. Recovery owns one instance per group. Requests usually need only single records (record-reads.ts).
  */
 import { DcacheError } from '../../base/errors.js';
 import type { NodeId } from '../../base/ids.js';

@@ -229,8 +229,8 @@ export class RecordReads {
       return this.copyFromSegment(position, segment, [decoding]);
     }
     const bytes = this.sizeOf(new Uint8Array(outcome.buffer), 0, part);
-    // The segment's number was reused while the fetch waited, and no record starts here.
-    if (!this.view.endsWithin(segment.length - offset)) return this.finish(decoding, undefined);
+    // The segment's number was reused while the fetch waited, or the length was damaged before the seal.
+    if (!this.view.endsWithin(segment.length - offset)) return this.copyFromSegment(position, segment, [decoding]);
     // The guess settles where about one header in sixteen needs a second read.
     if (part === 'header')
       this.headerBytes = Math.max(MIN_HEADER_BYTES, this.headerBytes + (bytes > this.headerBytes ? 4 : -0.25));

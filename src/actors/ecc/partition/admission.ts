@@ -95,7 +95,7 @@ export class Admission {
 
   /**
    * Returns whether a write must keep waiting, based on its previously computed cost. The key is not looked up again:
-   * if it lies in a remote segment, that segment would be rebuilt repeatedly, in the very memory that the write waits
+   * if it lies in a remote segment, its records would be decoded repeatedly, in the very memory that the write waits
    * for.
    */
   waitsOn(cost: WriteCost, sinceMs: number, timeoutMs: number, nowMs: number, askedAtMs = sinceMs): boolean {

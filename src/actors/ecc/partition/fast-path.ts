@@ -1,6 +1,6 @@
 /**
  * The fast path for reads of collections and for lone commands on them. Like that of GET (partition-service.ts), it
- * applies only if nothing has to be waited for: no segment rebuild, removal of an expired key or, for a read, commit or
+ * applies only if nothing has to be waited for: no degraded read, removal of an expired key or, for a read, commit or
  * invalidation.
  */
 import { encodeValues } from '../../../store/hashes/hash-answers.js';

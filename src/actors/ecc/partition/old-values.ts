@@ -31,7 +31,7 @@ export class OldValues {
   }
 
   /**
-   * Continues copying a value whose segments are local. Returns the key's current value once the copy is complete,
+   * Continues copying a value whose records are local. Returns the key's current value once the copy is complete,
    * `under way` if the request will be attempted again, and undefined if it needs no copy or must do without one.
    */
   of(pending: PendingRequest, request: KeyedRequest, nowMs: number): Uint8Array | 'in progress' | undefined {
