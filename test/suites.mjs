@@ -9,6 +9,7 @@ const MEDIUM = [
   'actors/ecc/shrink-at-rest',
   'actors/ecc/stand-in-memory',
   'actors/recovery/checked-reads',
+  'actors/recovery/record-reads',
   'actors/runtime/thread-actor',
   'checker/check',
   'checker/search',

@@ -29,6 +29,8 @@ const SMALL_FETCH_BYTES = 32 * 1024;
 /** One rebuild costs about as much CPU time as this many separate range reads, or as this many batched ones. */
 const READS_PER_REBUILD = 16;
 const RECORDS_PER_REBUILD = 128;
+/** Under uniform traffic all segments become due together, so background rebuilds are this many range reads apart. */
+const READS_BETWEEN_REBUILDS = 64;
 /** The segments that a hold may have rebuilt for reading ahead. */
 const READ_AHEAD_REBUILDS = 8;
 /** The least guess for the size of a header. */
@@ -90,6 +92,7 @@ export class RecordReads {
   private readonly queue = new Set<Fetch>();
   private isResumeDue = false;
   private isPromoting = false;
+  private readsSincePromotion = 0;
   private inFlightBytes = 0;
   private headerBytes = MIN_HEADER_BYTES;
 
@@ -214,7 +217,7 @@ export class RecordReads {
     if (!canRead) held.rebuilds++;
     if (isDense || !canRead || segment.isRaw) return this.copyFromSegment(position, segment, started);
     for (const decoding of started) this.decode(decoding, decoding.costBytes - DECODED_OBJECT_BYTES);
-    if (part === 'record' && ++use.reads >= READS_PER_REBUILD) this.maybePromote(position, segment, use);
+    if (part === 'record') this.maybePromote(position, segment, use);
   }
 
   private decode(decoding: Decoding, bytes: number): void {
@@ -299,8 +302,10 @@ export class RecordReads {
 
   private maybePromote(position: number, { number, sizeBytes }: Segment, use: SegmentUse): void {
     const { segments, logger } = this.deps;
-    if (this.isPromoting) return;
-    use.reads = 0;
+    use.reads++;
+    if (++this.readsSincePromotion < READS_BETWEEN_REBUILDS || use.reads < READS_PER_REBUILD || this.isPromoting)
+      return;
+    use.reads = this.readsSincePromotion = 0;
     if (!segments.mayKeep(sizeBytes)) return;
     this.isPromoting = true;
     segments
