@@ -1,0 +1,111 @@
+/**
+ * `npm run bench -- release` compares the CPU time of three nodes per `SET` and `GET` with that of another build. Two
+ * warm clusters take turns in short windows, so that both meet the same machine. Processes also differ by what their
+ * compiler happened to do, so the confidence interval is taken over fresh pairs of clusters. Linux only. Options:
+ *
+ *   --against=0.3.0      a release, or the folder of a built clone; `.` measures the error of the method
+ *   --loads=1x1          connections x pipeline depth, such as 1x1,50x16; all use one node
+ *   --pairs=8 --windows=16 --ms=150 --warm-up-ms=4000
+ *   --mode=raft          instead of ecc mode with RS(2,1)
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { listReleases, prepareRelease, releaseFolder } from '../../bin/tooling/releases.mjs';
+import { median } from '../../src/bench/measure/statistics.js';
+import { estimateRatio } from './release/paired-ratio.js';
+import { type Lap, runLap } from './redis/lap.js';
+import { startDcache, type System } from './redis/systems.js';
+
+const KEYS = 10_000;
+const VALUE_BYTES = 100;
+
+const { values: flags } = parseArgs({
+  options: {
+    against: { type: 'string', default: '0.3.0' },
+    loads: { type: 'string', default: '1x1' },
+    pairs: { type: 'string', default: '8' },
+    windows: { type: 'string', default: '16' },
+    ms: { type: 'string', default: '150' },
+    'warm-up-ms': { type: 'string', default: '4000' },
+    mode: { type: 'string', default: 'ecc' },
+  },
+});
+
+type Load = Pick<Lap, 'shape' | 'connections' | 'depth'>;
+/** The microseconds of CPU time per request, of this build and of the other. */
+type Micros = readonly [own: number, other: number];
+
+function loadOf(operation: 'set' | 'get', form: string): Load {
+  const [, connections, depth] = /^([1-9]\d*)x([1-9]\d*)$/.exec(form) ?? [];
+  if (depth === undefined) throw new Error(`the load "${form}" is not of the form 50x16`);
+  const shape = { operation, valueBytes: VALUE_BYTES, replicas: 0 };
+  return { shape, connections: Number(connections), depth: Number(depth) };
+}
+
+async function programOf(name: string): Promise<string> {
+  const release = listReleases().find((each) => each.release === name);
+  if (release !== undefined) await prepareRelease(release);
+  return join(release === undefined ? resolve(name) : releaseFolder(release), 'bin/dcache');
+}
+
+/** The clock ticks of /proc/PID/stat are too coarse for a short window. */
+function cpuNanosOf(pids: readonly number[]): number {
+  const files = pids.flatMap((pid) =>
+    readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}/schedstat`),
+  );
+  return files.reduce((sum, file) => sum + Number.parseInt(readFileSync(file, 'utf8'), 10), 0);
+}
+
+/** @param random See `Lap`. */
+async function microsPerRequest({ endpoints, pids }: System, load: Load, random: Lap['random']): Promise<number> {
+  const before = cpuNanosOf(pids);
+  const lap = await runLap({ ...load, endpoints: endpoints.slice(0, 1), pids: [], keys: KEYS, random });
+  if (lap.failed > 0) throw new Error(`${lap.failed} requests failed: ${lap.failure}`);
+  return (cpuNanosOf(pids) - before) / 1000 / lap.answered;
+}
+
+async function alternate(own: System, other: System, load: Load, windows: number): Promise<readonly Micros[]> {
+  const all: Micros[] = [];
+  for (let seed = 0; seed < windows; seed++) {
+    const measure = (system: System): Promise<number> => microsPerRequest(system, load, { seed, ms: Number(flags.ms) });
+    const early = seed % 2 === 0 ? undefined : await measure(other);
+    all.push([await measure(own), early ?? (await measure(other))]);
+  }
+  return all;
+}
+
+/** Returns the windows of each load. */
+async function measurePair(program: string, loads: readonly Load[]): Promise<readonly (readonly Micros[])[]> {
+  const mode = flags.mode === 'raft' ? 'raft' : 'ecc';
+  const started: System[] = [];
+  try {
+    for (const each of [undefined, program]) started.push(await startDcache(mode, undefined, each));
+    const [own, other] = started as [System, System];
+    for (const system of started) await microsPerRequest(system, loadOf('set', '8x16'), undefined);
+    const results: (readonly Micros[])[] = [];
+    for (const load of loads) {
+      await alternate(own, other, load, Math.ceil(Number(flags['warm-up-ms']) / Number(flags.ms)));
+      results.push(await alternate(own, other, load, Number(flags.windows)));
+    }
+    return results;
+  } finally {
+    await Promise.all(started.map((system) => system.stop()));
+  }
+}
+
+const loads = flags.loads.split(',').flatMap((form) => [loadOf('set', form), loadOf('get', form)]);
+const program = await programOf(flags.against);
+const pairs: (readonly (readonly Micros[])[])[] = [];
+while (pairs.length < Number(flags.pairs)) pairs.push(await measurePair(program, loads));
+for (const [i, { shape, connections, depth }] of loads.entries()) {
+  const windows = pairs.map((pair) => pair[i] ?? []);
+  const { ratio, low, high } = estimateRatio(
+    windows.map((ofPair) => median(ofPair.map(([own, other]) => own / other))),
+  );
+  const [own, other] = [0, 1].map((side) => median(windows.flat().map((micros) => micros[side] ?? NaN)).toFixed(1));
+  console.log(
+    `${shape.operation.toUpperCase()} ${connections}x${depth}: ${own} µs, ${other} µs with ${flags.against}; ` +
+      `ratio ${ratio.toFixed(3)} (95%: ${low.toFixed(3)} to ${high.toFixed(3)})`,
+  );
+}
