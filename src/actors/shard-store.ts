@@ -57,6 +57,7 @@ import { partitionsToCut } from './ecc/partition/partitions-to-cut.js';
 import type { DataLinkHandler, DataLinks, ShardStoreDeps } from './ecc/ports.js';
 import { RestoredImages } from './ecc/restored-images.js';
 import { Ticks } from './ecc/ticks.js';
+import { CoordinatorState } from './ecc/transactions/transaction-deps.js';
 import { UnavailableGroups } from './ecc/unavailable-groups.js';
 import { guardedScheduler } from './runtime/scheduler.js';
 
@@ -510,6 +511,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       troubles: this.troubles,
       routes: this.router,
       gate: this.captures.gate,
+      coordinatorState: new CoordinatorState(),
       giveBack: (pending) => this.router.giveBack(pending),
       onRoles: () => this.router.onRoles(),
       onReportDue: () => this.report(),

@@ -362,6 +362,13 @@ export const METRICS = {
     labels: ['reason'],
     values: ['conflict', 'unavailable'],
   },
+  transactionSteps: {
+    type: 'counter',
+    name: 'dcache_cross_partition_steps_total',
+    help: 'Steps of unstaged cross-partition transactions: attempts, rounds of lock messages, and runs of a request; ecc mode.',
+    labels: ['step'],
+    values: ['attempt', 'round', 'run'],
+  },
   lockWaits: {
     type: 'counter',
     name: 'dcache_lock_waits_total',

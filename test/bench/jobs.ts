@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { cpuSecondsOf } from '../../src/bench/measure/proc.js';
 import { median } from '../../src/bench/measure/statistics.js';
-import { startSystem, type System } from './redis/systems.js';
+import { type DcacheSystem, startSystem, type System } from './redis/systems.js';
 
 interface Options {
   readonly connection: { readonly port: number; readonly db: number };
@@ -64,9 +64,25 @@ const at = ({ endpoints }: System, endpoint = 0): Options => ({
   },
 });
 
+const STEPS = ['attempt', 'round', 'run'] as const;
+
+/** Returns the counts of `STEPS` over all nodes, or nothing for Redis. */
+async function countSteps(system: System | DcacheSystem): Promise<readonly number[]> {
+  if (!('cluster' in system) || mode !== 'ecc') return [];
+  const { cluster } = system;
+  const texts = await Promise.all(
+    cluster.founders.map(async (id) => (await fetch(`http://${cluster.planOf(id).http}/metrics`)).text()),
+  );
+  return STEPS.map((step) => {
+    const line = new RegExp(`^dcache_cross_partition_steps_total.*step="${step}".* (\\d+)$`, 'm');
+    return texts.reduce((sum, text) => sum + Number(line.exec(text)?.[1] ?? 0), 0);
+  });
+}
+
 async function measure(system: System, what: string, work: () => Promise<unknown>): Promise<void> {
   const other = new Redis(at(system).connection);
   await other.ping();
+  const stepsBefore = await countSteps(system);
   const pids = [...system.pids, process.pid];
   const [before, startMs] = [pids.map((pid) => cpuSecondsOf([pid])), performance.now()];
   const seconds = work().then(() => (performance.now() - startMs) / 1000);
@@ -79,9 +95,12 @@ async function measure(system: System, what: string, work: () => Promise<unknown
   other.disconnect();
   const micros = pids.map((pid, i) => Math.round((1e6 * (cpuSecondsOf([pid]) - (before[i] ?? 0))) / jobs));
   const times = `µs for each: ${micros.slice(0, -1).join(' + ')} of servers, ${micros.at(-1)} of BullMQ`;
+  const steps = (await countSteps(system)).map(
+    (count, i) => `; ${((count - (stepsBefore[i] ?? 0)) / jobs).toFixed(2)} ${STEPS[i]}s`,
+  );
   if (what === 'work') rates.set(system, [...(rates.get(system) ?? []), jobs / (await seconds)]);
   console.log(
-    `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs a second; ${times}; longest GET ${Math.round(longestMs)} ms`,
+    `${system.name}, ${what}: ${Math.round(jobs / (await seconds))} jobs a second; ${times}${steps.join('')}; longest GET ${Math.round(longestMs)} ms`,
   );
 }
 

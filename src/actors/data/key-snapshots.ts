@@ -33,6 +33,9 @@ export interface KeySnapshot {
 
 /** The largest collection that is sent whole, and the largest page that is sent unasked. */
 const SMALL_BYTES = 2 * 1024;
+/** A page has at least half of `NEARBY_ELEMENTS` such elements. */
+const SMALL_ELEMENT_BYTES = 14;
+const NEARBY_ELEMENTS = 32;
 
 const SLAB = new ByteSlab();
 
@@ -73,7 +76,7 @@ export function snapshotOf(
   const whole = isLocal ? decisions.read(read, nowMs) : undefined;
   const value = whole?.type === 'get' ? whole.value : null;
   const hasTree = !isSmall && mostBytes > 0 && reader !== undefined && of !== 'hash' && of !== 'set';
-  const content = value ?? (hasTree ? encodeFields(endPagesOf(reader)) : EMPTY_BYTES);
+  const content = value ?? (hasTree ? encodeFields(endPagesOf(reader, of, valueBytes)) : EMPTY_BYTES);
   return { version, expiresAtMs, valueBytes, of, fieldCount, takers, reservedMs, content, isWhole: value !== null };
 }
 
@@ -94,7 +97,7 @@ export function trySnapshotOfString(
   return { version, expiresAtMs, valueBytes, of: undefined, fieldCount: 0, takers, content, isWhole: true };
 }
 
-function endPagesOf(reader: FieldReader): readonly Field[] {
+function endPagesOf(reader: FieldReader, of: Collection | undefined, valueBytes: number): readonly Field[] {
   const fields: Field[] = [];
   const get = (text: string): Uint8Array | undefined => {
     const name = fromLatin1(text);
@@ -107,6 +110,9 @@ function endPagesOf(reader: FieldReader): readonly Field[] {
     const tree = new CountedBTree({ get, set: () => undefined, delete: () => undefined }, { isSorted: false });
     tree.at(0);
     tree.at(tree.count - 1);
+    // The consumers of a list of ids share an attempt, and together often reach the next page.
+    if (of === 'list' && valueBytes < tree.count * SMALL_ELEMENT_BYTES)
+      for (const place of [NEARBY_ELEMENTS, tree.count - 1 - NEARBY_ELEMENTS]) tree.at(place);
   } catch (error) {
     // A page is not local or is damaged. A command that needs it asks for it, which rebuilds it or reports the damage.
     if (!(error instanceof DcacheError || error instanceof MalformedBytes)) throw error;

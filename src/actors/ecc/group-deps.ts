@@ -18,7 +18,7 @@ import type { RebuildScheduler } from '../recovery/rebuild-scheduler.js';
 import type { ReplicaSpec } from './replica.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { ShardBuffers } from '../recovery/shard-buffers.js';
-import type { PartitionRoutes } from './transactions/transaction-deps.js';
+import type { CoordinatorState, PartitionRoutes } from './transactions/transaction-deps.js';
 import type { UnavailableGroups } from './unavailable-groups.js';
 
 /** The dependencies that the node provides to its groups. */
@@ -60,6 +60,7 @@ export interface NodeDeps {
   readonly troubles: UnavailableGroups;
   readonly routes: PartitionRoutes;
   readonly gate: TransactionGate;
+  readonly coordinatorState: CoordinatorState;
   giveBack(pending: PendingRequest): void;
   /** Returns the error for writes while the journal waits for a failed disk. */
   diskTrouble(): DcacheError | undefined;

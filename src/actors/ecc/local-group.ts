@@ -298,7 +298,15 @@ export class LocalGroup implements GroupPort {
       holds: this.holds.get(position) ?? this.newHolds(position),
       confirmation: this.confirmation,
       decisions: new Decisions(primary, this.replica.epoch, () => clock.timeMs()),
-      transactions: { partition: id * spec.k + position, epoch: this.replica.epoch, routes, gate, metrics, wallMs },
+      transactions: {
+        partition: id * spec.k + position,
+        epoch: this.replica.epoch,
+        routes,
+        gate,
+        shared: this.deps.coordinatorState,
+        metrics,
+        wallMs,
+      },
       rebuilder: this.recovery,
       largestWriteBytes: () => spec.memory.largestWriteBytes,
       onMemoryFreed: (movedBytes, evictions) => {

@@ -4,7 +4,7 @@ import { dataMessageBytes } from '../../../src/replication/message-codec.js';
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { MetricsRecorder } from '../../../src/metrics/recorder.js';
 import { ShardStore } from '../../../src/actors/shard-store.js';
-import type { DataLinkHandler, DataLinks } from '../../../src/actors/ecc/ports.js';
+import type { DataLinkHandler, DataLinks, ShardStoreDeps } from '../../../src/actors/ecc/ports.js';
 import { newGroupReplica, type Replica } from '../../../src/actors/ecc/replica.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -109,6 +109,7 @@ export class VirtualNode {
       report: (report) => this.reports.push(report),
       onSnapshotWritten: (written) => this.written.push(written),
       onFailure: (error) => this.failures.push(error),
+      ...nodes.depsOf(number),
     });
     if (journal !== undefined) this.side.checkpoints?.continueFrom(journal);
     this.side.checkpoints?.open();
@@ -129,12 +130,21 @@ export class VirtualNodes {
   readonly sent = new Map<DataMessage['type'], number>();
   /** The size of all replies to range reads and rebuilds. */
   decodingBytes = 0;
+  /** The size of all log entries that were sent to replicas. */
+  loggedBytes = 0;
+  /** Returns the dependencies in which a node differs from the defaults. */
+  readonly depsOf: (number: number) => Partial<ShardStoreDeps>;
 
   private readonly rules: (number: number) => MemoryRules;
 
   /** @param rules of the memory of node n1, n2, ... */
-  constructor(count: number, rules: (number: number) => MemoryRules = () => NO_CAP) {
+  constructor(
+    count: number,
+    rules: (number: number) => MemoryRules = () => NO_CAP,
+    depsOf: VirtualNodes['depsOf'] = () => ({}),
+  ) {
     this.rules = rules;
+    this.depsOf = depsOf;
     this.nodes = Array.from({ length: count }, (_, i) => new VirtualNode(this, i + 1, rules(i + 1)));
     for (const node of this.nodes) node.side.start(this.linksOf(node));
   }
@@ -267,6 +277,7 @@ export class VirtualNodes {
     this.sent.set(message.type, (this.sent.get(message.type) ?? 0) + 1);
     if (message.type === 'range-reply' || message.type === 'shard-reply')
       this.decodingBytes += dataMessageBytes(message);
+    if (message.type === 'append') this.loggedBytes += dataMessageBytes(message);
     this.scheduler.after(1, () => {
       const receiver = this.nodes.find(({ self }) => self.nodeId === to);
       if (receiver?.isUp !== true || !from.isUp) return;

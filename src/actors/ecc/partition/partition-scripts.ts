@@ -151,7 +151,9 @@ export class PartitionScripts {
     } catch (error) {
       if (error instanceof KeyReserved) return this.way.reservations.park(pending, error.key);
       if (!(error instanceof KeyNeeded)) throw error;
-      return this.isOwn(error.key) ? this.fetchPart(pending, error.part) : this.coordinator.submit(pending, request);
+      return this.isOwn(error.key)
+        ? this.fetchPart(pending, error.part)
+        : this.coordinator.submit(pending, request, error.key);
     }
     if (answer === undefined) return this.way.waitToAttempt(pending);
     const { encodedReply, events = [], isStopped, mayUseReserve } = answer;

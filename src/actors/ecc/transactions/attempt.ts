@@ -6,6 +6,7 @@ import { assert } from '../../../base/assert.js';
 import type { ByteReader } from '../../../base/byte-reader.js';
 import { DcacheError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { Metrics } from '../../../base/metrics.js';
 import { Prng } from '../../../base/prng.js';
 import { NO_EFFECTS } from '../../../store/log/effects.js';
 import { CLOCK_TOLERANCE_MS } from '../../../store/log/log-clock.js';
@@ -23,6 +24,7 @@ import { readSnapshot } from '../../data/key-snapshots.js';
 import type { Scheduler } from '../../runtime/scheduler.js';
 import { Conflict } from '../../staged/key-source.js';
 import { replyForCoordinator, snapshotForCoordinator, writeForOwner } from './clock-skew.js';
+import type { DerivedKeys } from './derived-keys.js';
 import { type LockMode, type Message, NO_TOKEN, requestWith, type Response, type Token } from './messages.js';
 import { exchange, type PartitionRoutes } from './transaction-deps.js';
 
@@ -45,6 +47,8 @@ export interface AttemptDeps {
   readonly routes: PartitionRoutes;
   readonly engine: ScriptEngine;
   readonly scheduler: Scheduler;
+  readonly metrics: Metrics;
+  readonly derivedKeys: DerivedKeys;
   readonly wallMs: () => number;
   /** Returns false once a client has been told that its request failed. */
   readonly isWanted: () => boolean;
@@ -67,6 +71,7 @@ export interface Part {
 interface Run {
   readonly answers: readonly ScriptAnswer[];
   readonly writes: readonly KeyRequest[];
+  readonly usedKeys: readonly Uint8Array[];
 }
 
 export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
@@ -88,7 +93,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   /** Returns the answers of the programs. If one was stopped, it is the last, and the attempt must not commit. */
   async execute(requests: readonly ScriptedTransaction[]): Promise<readonly ScriptAnswer[]> {
     const { keys, deps } = this;
+    deps.metrics.counter('transactionSteps', { step: 'attempt' }).add();
+    keys.want(deps.homeKey);
     for (const request of requests) for (const { key } of request.requests) keys.want(key);
+    const declaredCount = keys.size;
+    for (const request of requests) for (const key of deps.derivedKeys.predict(request)) keys.want(key);
     await this.fetchMisses();
     const nowMs = deps.wallMs();
     const long = requests.find(isLongScript);
@@ -97,9 +106,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     do {
       if (deps.mayEscalate && ++runs > MAX_UNSTAGED_RUNS + requests.length) throw tooLarge('read');
       keys.areGuessesRight = true;
+      deps.metrics.counter('transactionSteps', { step: 'run' }).add(requests.length);
       run = long === undefined ? this.run(requests, nowMs) : await this.runLong(long, nowMs);
       if (keys.hasMisses) await this.fetchMisses();
     } while (!(await this.isValid()));
+    if (keys.size > declaredCount) deps.derivedKeys.learn(requests, run.usedKeys);
     const mayUseReserve = run.answers.every((answer) => answer.mayUseReserve);
     for (const write of run.writes) {
       const part = this.partOf(write.key);
@@ -176,9 +187,10 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     for (const { script, requests: declared } of requests) {
       const answer = engine.run(script, declared, this.deps.waitedMs);
       answers.push(answer);
-      if (answer.isStopped) return { answers, writes: [] };
+      if (answer.isStopped) return { answers, writes: [], usedKeys: [] };
     }
-    return { answers, writes: this.keys.areGuessesRight ? engine.changes() : [] };
+    if (!this.keys.areGuessesRight) return { answers, writes: [], usedKeys: [] };
+    return { answers, writes: engine.changes(), usedKeys: engine.seen.map(({ key }) => key) };
   }
 
   private async runLong(request: ScriptedTransaction, nowMs: number): Promise<Run> {
@@ -186,7 +198,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     try {
       let answer = script.step();
       for (; answer === undefined; answer = script.step()) await this.pause();
-      return { answers: [answer], writes: answer.isStopped ? [] : script.effects().requests };
+      return { answers: [answer], writes: answer.isStopped ? [] : script.effects().requests, usedKeys: [] };
     } finally {
       script.end();
     }
@@ -208,6 +220,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   private async fetchMisses(): Promise<void> {
     const { home, keys } = this;
     if (keys.size > (this.deps.mayEscalate ? MAX_UNSTAGED_KEYS : LIMITS.maxCrossPartitionKeys)) throw tooLarge('read');
+    this.deps.metrics.counter('transactionSteps', { step: 'round' }).add();
     const readsOf = this.byPart(keys.takeReads());
     if (home.token === NO_TOKEN && this.deps.mode !== 'mark') {
       await this.lock(home, readsOf.get(home) ?? []);

@@ -1,7 +1,9 @@
 /**
  * Coordinates the cross-partition transactions whose first key is in this partition, and retries them until their
- * deadline. Programs that queue for the same first key share one attempt, and thus its locks and its commit.
+ * deadline. Programs that have queued together on this node share one attempt, and thus its locks and its commit. The
+ * coordinator of the first runs it, whatever the partitions of the others.
  */
+import { assert } from '../../../base/assert.js';
 import { toLatin1 } from '../../../base/bytes.js';
 import { asDcacheError, type DcacheError, type ErrorCode } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -15,19 +17,16 @@ import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import { Attempt, type AttemptDeps } from './attempt.js';
 import type { BatchReads } from './batch-reads.js';
+import type { LockMode } from './messages.js';
 import type { Resolver } from './resolver.js';
 import { StagedAttempt } from './staged-attempt.js';
-
-interface Queued {
-  readonly pending: PendingRequest;
-  readonly request: ScriptedTransaction;
-  readonly ageMs: number;
-}
+import type { QueuedProgram } from './transaction-deps.js';
 
 /** The limits of a shared attempt. Its programs may run several times, each time without a pause. */
-const MOST_REQUESTS = 32;
+const MAX_SHARED_REQUESTS = 32;
+const MAX_SHARED_KEYS = 1_024;
 /** An EVAL carries the text of its script, which has 40 KB in BullMQ. */
-const MOST_BYTES = LIMITS.maxTransactionBytes;
+const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
 /** An attempt that waits longer for a partition releases its other locks. The time doubles with each attempt. */
 const FIRST_LOCK_TIMEOUT_MS = 1_000;
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
@@ -50,8 +49,6 @@ type Next = 'done' | 'conflict' | 'unavailable' | 'locked' | 'reserved' | 'separ
 
 /** The programs of one kind, which do not wait for those of the other. */
 interface Lane {
-  /** The waiting programs by first key in Latin-1. A key is listed while an attempt for it runs. */
-  readonly queues: Map<string, Queued[]>;
   freeSlots: number;
   readonly waitingForSlot: (() => void)[];
 }
@@ -61,8 +58,8 @@ export class Coordinator {
   private readonly service: Serving;
   private readonly resolver: Resolver;
   private readonly local: BatchReads;
-  private readonly small: Lane = { queues: new Map(), freeSlots: MOST_ATTEMPTS, waitingForSlot: [] };
-  private readonly staged: Lane = { queues: new Map(), freeSlots: MAX_STAGED_ATTEMPTS, waitingForSlot: [] };
+  private readonly small: Lane = { freeSlots: MOST_ATTEMPTS, waitingForSlot: [] };
+  private readonly staged: Lane = { freeSlots: MAX_STAGED_ATTEMPTS, waitingForSlot: [] };
   private readonly running = new Set<string>();
   private lastSerial = 0;
   /** The number of programs that wait for a staged batch. */
@@ -78,50 +75,64 @@ export class Coordinator {
   readonly isRunning = (id: string): boolean => this.running.has(id);
 
   hasQueueFor(key: Uint8Array): boolean {
-    return this.small.queues.size > 0 && this.small.queues.has(toLatin1(key));
+    const { write } = this.deps.transactions.shared.queues;
+    return !write.isEmpty && write.has(toLatin1(key));
   }
 
-  submit(pending: PendingRequest, request: ScriptedTransaction): void {
-    const queued = { pending, request, ageMs: this.wallMs() };
-    const name = toLatin1(request.key);
-    const lane = isStaged(request) ? this.staged : this.small;
-    if (request.script.readsOnly && lane === this.small) void this.complete(lane, [queued]);
-    else if (lane.queues.get(name)?.push(queued) === undefined) void this.serve(lane, name, [queued]);
+  /** @param usedKey A key that the program has turned out to use, which it may not have declared. */
+  submit(pending: PendingRequest, request: ScriptedTransaction, usedKey?: Uint8Array): void {
+    const mode = request.script.readsOnly ? (isStaged(request) ? 'read' : 'mark') : 'write';
+    const program = {
+      pending,
+      request,
+      usedKey,
+      mode,
+      ageMs: this.wallMs(),
+      names: [],
+      complete: this.completeAll,
+    } as const;
+    if (mode === 'mark') void this.completeAll([program], false);
+    else this.enqueue(program, mode);
   }
 
   private readonly wallMs = (): number => Math.floor(this.deps.transactions.wallMs());
 
-  private async serve(lane: Lane, name: string, queue: Queued[]): Promise<void> {
-    lane.queues.set(name, queue);
-    while (queue.length > 0) await this.complete(lane, queue.splice(0, sharingCount(queue)));
-    lane.queues.delete(name);
+  private readonly completeAll: QueuedProgram['complete'] = (all, isQueued) => this.complete(all, isQueued);
+
+  private enqueue(program: QueuedProgram, mode: Exclude<LockMode, 'mark'>): void {
+    const { request, usedKey } = program;
+    const names = request.requests.map(({ key }) => toLatin1(key));
+    if (usedKey !== undefined) names.push(toLatin1(usedKey));
+    const { queues } = this.deps.transactions.shared;
+    void queues[isStaged(request) ? 'staged' : mode].add({ ...program, mode, names }, completeNext);
   }
 
-  /**
-   * Settles the requests, or returns them to the router. Never rejects.
-   * @param isQueued Whether other programs wait for them.
-   */
-  private async complete(lane: Lane, all: readonly Queued[], isQueued = true): Promise<void> {
+  private async complete(all: readonly QueuedProgram[], isQueued: boolean): Promise<void> {
     const { scheduler, transactions } = this.deps;
+    const [first] = all;
+    assert(first !== undefined, 'an attempt has a program');
+    const lane = isStaged(first.request) ? this.staged : this.small;
     let failedMs: number | undefined;
     for (let tries = 0; ; tries++) {
-      if (transactions.gate.isClosed && all[0]?.request.script.readsOnly !== true) await transactions.gate.untilOpen();
+      if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
       const batch = all.filter(({ pending }) => !pending.settled);
       const startMs = scheduler.nowMs();
-      const next = await this.attempt(batch, tries, copyHorizonMs(failedMs));
+      const next = await this.attempt(first, batch, tries, copyHorizonMs(failedMs));
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
       lane.freeSlots++;
       lane.waitingForSlot.shift()?.();
-      if (next === 'separate') for (const queued of batch) await this.complete(lane, [queued]);
+      if (next === 'separate') for (const queued of batch) await queued.complete([queued], isQueued);
       if (next === 'separate' || next === 'done') return;
+      if (next === 'conflict' || next === 'unavailable')
+        transactions.metrics.counter('transactionAborts', { reason: next }).add();
+      if (next === 'conflict' && first.mode === 'mark') return this.enqueue(first, 'read');
+      // The others of their queue may not need the key or partition that they have to wait for.
+      if (next !== 'conflict' && isQueued) return batch.forEach((queued) => void queued.complete([queued], false));
       if (next === 'locked' || next === 'reserved') {
-        // The others of their queue may need no locked key.
-        if (isQueued) return batch.forEach((queued) => void this.complete(lane, [queued], false));
         await (next === 'locked' ? this.waitForBatch(batch) : this.waitForBlockedClients(batch, tries));
         continue;
       }
-      transactions.metrics.counter('transactionAborts', { reason: next }).add();
       await new Promise<void>((resolve) => {
         if (next === 'conflict') scheduler.nextIteration(resolve);
         else scheduler.after(BACKOFF_MS, resolve);
@@ -130,7 +141,7 @@ export class Coordinator {
   }
 
   /** Many waiting programs ask less often, so that they leave the CPU to the batch. */
-  private async waitForBatch(programs: readonly Queued[]): Promise<void> {
+  private async waitForBatch(programs: readonly QueuedProgram[]): Promise<void> {
     const { scheduler } = this.deps;
     for (const { pending } of programs) pending.onLockWait(scheduler.nowMs());
     const delayMs = Math.min(BACKOFF_MS + 4 * this.lockedOut++, MAX_LOCKED_BACKOFF_MS);
@@ -139,26 +150,32 @@ export class Coordinator {
   }
 
   /** The programs hold no locks meanwhile, because those clients may need them (I56). */
-  private waitForBlockedClients(programs: readonly Queued[], tries: number): Promise<void> {
+  private waitForBlockedClients(programs: readonly QueuedProgram[], tries: number): Promise<void> {
     const { scheduler } = this.deps;
     for (const { pending } of programs) pending.deferredAtMs ??= scheduler.nowMs();
     return new Promise((resolve) => scheduler.after(Math.min(2 ** tries, BACKOFF_MS), resolve));
   }
 
-  private async attempt(batch: readonly Queued[], tries: number, horizonMs: number): Promise<Next> {
+  /** @param home The program whose first key is in this partition. It may have been settled, and left `batch`. */
+  private async attempt(
+    home: QueuedProgram,
+    batch: readonly QueuedProgram[],
+    tries: number,
+    horizonMs: number,
+  ): Promise<Next> {
     const { scripts: engine, scheduler, logger, transactions } = this.deps;
     const { partition, epoch, routes, gate, metrics } = transactions;
     const [first] = batch;
     if (this.service.hasEnded) for (const { pending } of batch) this.service.giveUp(pending);
     if (first === undefined || this.service.hasEnded) return 'done';
     if (engine === undefined) return failAll(batch, noScripts());
-    const { ageMs, request } = first;
+    const { ageMs, request, mode } = home;
     const id = `${partition}.${epoch}.${++this.lastSerial}`;
     const isWanted = (): boolean => !this.service.hasEnded && batch.every(({ pending }) => !pending.settled);
     const deps: AttemptDeps = {
       id,
       ageMs,
-      mode: request.script.readsOnly ? (tries === 0 ? 'mark' : 'read') : 'write',
+      mode,
       homeKey: request.key,
       seed: (ageMs + partition * 2 ** 24) * 1024 + (this.lastSerial % 1024),
       lockTimeoutMs: Math.min(FIRST_LOCK_TIMEOUT_MS * 2 ** tries, LIMITS.defaultRequestTimeoutMs),
@@ -166,6 +183,8 @@ export class Coordinator {
       routes,
       engine,
       scheduler,
+      metrics,
+      derivedKeys: transactions.shared.derivedKeys,
       wallMs: this.wallMs,
       isWanted,
       mayEscalate: this.deps.features().stagedBatches && !isLongScript(request),
@@ -218,7 +237,6 @@ export class Coordinator {
   private stagedAttempt(deps: AttemptDeps, horizonMs: number): Attempt {
     return new StagedAttempt({
       ...deps,
-      mode: deps.mode === 'mark' ? 'read' : deps.mode,
       lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
       local: this.local,
       slices: this.deps.slices,
@@ -229,17 +247,25 @@ export class Coordinator {
   }
 }
 
-function failAll(batch: readonly Queued[], error: DcacheError): Next {
+function failAll(batch: readonly QueuedProgram[], error: DcacheError): Next {
   for (const { pending } of batch) pending.failed(error);
   return 'done';
 }
 
+async function completeNext(waiting: QueuedProgram[]): Promise<readonly QueuedProgram[]> {
+  const batch = waiting.splice(0, sharingCount(waiting));
+  await batch[0]?.complete(batch, true);
+  return batch;
+}
+
 /** Returns how many of the first programs share an attempt. A time-sliced one runs alone. */
-function sharingCount(queue: readonly Queued[]): number {
-  let [count, bytes] = [0, 0];
-  for (const { pending, request } of queue) {
+function sharingCount(queue: readonly QueuedProgram[]): number {
+  let [count, keys, bytes] = [0, 0, 0];
+  for (const { pending, request, names } of queue) {
+    keys += names.length;
     bytes += pending.bytes;
-    if (count === MOST_REQUESTS || bytes > MOST_BYTES || isLongScript(request) || isStaged(request)) break;
+    if (count === MAX_SHARED_REQUESTS || keys > MAX_SHARED_KEYS || bytes > MAX_SHARED_BYTES) break;
+    if (isLongScript(request) || isStaged(request)) break;
     count++;
   }
   return Math.max(1, count);

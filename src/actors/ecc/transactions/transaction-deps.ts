@@ -6,7 +6,9 @@ import type { ScriptedTransaction } from '../../../store/scripts.js';
 import type { WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
-import { decodeResponse, type Response } from './messages.js';
+import { DerivedKeys } from './derived-keys.js';
+import { decodeResponse, type LockMode, type Response } from './messages.js';
+import { ProgramQueues } from './program-queues.js';
 
 /** The node's access to all partitions (ecc-router.ts). */
 export interface PartitionRoutes {
@@ -15,12 +17,40 @@ export interface PartitionRoutes {
   send(request: KvRequest, timeoutMs: number): Promise<KvReply>;
 }
 
+export interface QueuedProgram {
+  readonly pending: PendingRequest;
+  readonly request: ScriptedTransaction;
+  /** See `Coordinator.submit`. */
+  readonly usedKey: Uint8Array | undefined;
+  readonly mode: LockMode;
+  readonly ageMs: number;
+  /** The keys by which it is queued, in Latin-1. */
+  readonly names: readonly string[];
+  /**
+   * Has its coordinator settle the programs, of which it is the first, or return them to the router. Never rejects.
+   * @param isQueued Whether other programs wait for them.
+   */
+  complete(programs: readonly QueuedProgram[], isQueued: boolean): Promise<void>;
+}
+
+/** What the coordinators of a node have in common. */
+export class CoordinatorState {
+  /** The programs of one kind do not queue behind those of another. */
+  readonly queues = {
+    write: new ProgramQueues<QueuedProgram>(),
+    read: new ProgramQueues<QueuedProgram>(),
+    staged: new ProgramQueues<QueuedProgram>(),
+  };
+  readonly derivedKeys = new DerivedKeys();
+}
+
 export interface TransactionDeps {
   /** The partition's number, and the epoch in which this node became its primary. No other primary has the same pair. */
   readonly partition: number;
   readonly epoch: number;
   readonly routes: PartitionRoutes;
   readonly gate: TransactionGate;
+  readonly shared: CoordinatorState;
   readonly metrics: Metrics;
   readonly wallMs: () => number;
 }

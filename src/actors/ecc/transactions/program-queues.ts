@@ -1,0 +1,68 @@
+/**
+ * Groups the cross-partition programs of a node by the keys that they share. Contenders wait in one queue and share
+ * attempts, instead of taking each other's locks, so a hot key has as many contenders as there are nodes.
+ *
+ * The grouping affects only speed: programs of different queues that meet at a key are ordered by its lock.
+ */
+
+export interface ProgramQueue<Program> {
+  /** A program that has keys of several queues joins the oldest, so that the others drain. */
+  readonly serial: number;
+  readonly waiting: Program[];
+}
+
+interface KeyUse<Program> {
+  queue: ProgramQueue<Program>;
+  /** The number of waiting and running programs that have the key. */
+  count: number;
+}
+
+export class ProgramQueues<Program extends { readonly names: readonly string[] }> {
+  /** By key in Latin-1. */
+  private readonly uses = new Map<string, KeyUse<Program>>();
+  private readonly open = new Set<ProgramQueue<Program>>();
+  private lastSerial = 0;
+
+  get isEmpty(): boolean {
+    return this.uses.size === 0;
+  }
+
+  has(name: string): boolean {
+    return this.uses.has(name);
+  }
+
+  /**
+   * Queues a program, and never rejects unless `run` does. If it opens a new queue, the promise lasts until that is empty.
+   * @param run Removes some of the first programs from `waiting`, and resolves with them once they no longer contend.
+   */
+  async add(program: Program, run: (waiting: Program[]) => Promise<readonly Program[]>): Promise<void> {
+    const joined = this.oldestQueueOf(program);
+    const queue = joined ?? { serial: ++this.lastSerial, waiting: [] };
+    queue.waiting.push(program);
+    for (const name of program.names) {
+      const use = this.uses.get(name);
+      if (use === undefined) this.uses.set(name, { queue, count: 1 });
+      else [use.queue, use.count] = [queue, use.count + 1];
+    }
+    if (joined !== undefined) return;
+    this.open.add(queue);
+    while (queue.waiting.length > 0) for (const done of await run(queue.waiting)) this.remove(done);
+    this.open.delete(queue);
+  }
+
+  private oldestQueueOf({ names }: Program): ProgramQueue<Program> | undefined {
+    let oldest: ProgramQueue<Program> | undefined;
+    for (const name of names) {
+      const queue = this.uses.get(name)?.queue;
+      if (queue !== undefined && queue.serial < (oldest?.serial ?? Infinity) && this.open.has(queue)) oldest = queue;
+    }
+    return oldest;
+  }
+
+  private remove({ names }: Program): void {
+    for (const name of names) {
+      const use = this.uses.get(name);
+      if (use !== undefined && --use.count === 0) this.uses.delete(name);
+    }
+  }
+}
