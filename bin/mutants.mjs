@@ -34,6 +34,7 @@ const MODES = {
   group: ECC_MUTATIONS.filter(({ world }) => world === 'group'),
   // Leases and maps alone, under leaders that are deposed without knowing it.
   leases: ECC_MUTATIONS.filter(({ world }) => world === 'leases'),
+  memory: ECC_MUTATIONS.filter(({ world }) => world === 'memory'),
   near: ECC_MUTATIONS.filter(({ world }) => world === 'near'),
   transactions: ECC_MUTATIONS.filter(({ world }) => world === 'transactions'),
 };

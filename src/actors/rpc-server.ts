@@ -34,6 +34,8 @@ import {
   SHORTAGE_PATIENCE_MS,
   LONGEST_PAUSE_MS,
 } from './data/request-retries.js';
+import { WorkingMemory } from './data/working-memory.js';
+import { eventLoopScheduler } from './runtime/scheduler.js';
 
 /** The executor of requests: the shard store, or its counterpart in raft mode. */
 export interface KvPlane extends Pick<
@@ -70,6 +72,7 @@ export class RpcServer {
   /** The access control rules. */
   readonly access: Access;
   readonly activity: Activity;
+  readonly memory: WorkingMemory;
   /**
    * The cluster version as published by the control side. The data plane learns of it later while it is restoring a
    * snapshot.
@@ -83,7 +86,14 @@ export class RpcServer {
     refuses: (authContext, request, caller) => this.refuses(authContext, request, caller),
   });
 
-  constructor(plane: KvPlane, topology: TopologyUpdates, metrics: Metrics, access = new Access()) {
+  constructor(
+    plane: KvPlane,
+    topology: TopologyUpdates,
+    metrics: Metrics,
+    access = new Access(),
+    memory = new WorkingMemory({ scheduler: eventLoopScheduler }),
+  ) {
+    this.memory = memory;
     this.plane = plane;
     this.metrics = metrics;
     this.access = access;

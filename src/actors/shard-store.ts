@@ -512,6 +512,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       routes: this.router,
       gate: this.captures.gate,
       coordinatorState: new CoordinatorState(),
+      workingMemory: this.deps.workingMemory,
       giveBack: (pending) => this.router.giveBack(pending),
       onRoles: () => this.router.onRoles(),
       onReportDue: () => this.report(),

@@ -103,19 +103,14 @@ export const LIMITS = {
    * more than this.
    */
   maxPieceBytesUnderWay: 4 * MIB,
-  /** Limits the bytes of large values in flight to a node on one session. A larger value is sent alone. */
-  maxLargeBytesPerSession: 32 * MIB,
   /**
-   * Limits the bytes of large values in flight to one node from clients. The same limit applies separately to values
-   * from other nodes, so that two nodes that forward to each other do not wait for each other, and to replies to
-   * forwarded requests. A larger value is sent alone. None of this memory counts towards the memory limit.
+   * The budget for what large requests hold beside the store (actors/data/working-memory.ts). None of it counts towards
+   * the memory limit.
    */
-  maxLargeBytesInFlight: 32 * MIB,
-  /**
-   * Limits the bytes of values that arrive in one piece and that a node processes at a time, with separate budgets as
-   * above. Each value exists in up to ten copies: in the log, and in flight to other nodes and to the disk.
-   */
-  maxWholeBytesInFlight: 4 * MIB,
+  workingMemoryBytes: 64 * MIB,
+  /** A client that keeps others waiting for working memory has this long to send or read, plus time at this rate. */
+  stalledClientMs: 10_000,
+  minClientBytesPerMs: 1 * KIB,
   /** Limits the large values that a session has announced but not yet sent. */
   maxAnnouncedValues: 1_024,
   /**
@@ -336,10 +331,8 @@ assert(LIMITS.maxPieceBytesUnderWay >= LIMITS.valuePieceBytes, 'a piece can be u
 assert(LIMITS.maxUncommittedBytes > LIMITS.maxPieceBytesUnderWay, 'pieces under way leave small writes room');
 assert(LIMITS.largeValueBytes <= LIMITS.maxSessionBatchBytes, 'what travels whole does not make a batch much larger');
 assert(LIMITS.maxScanPageBytes <= LIMITS.largeValueBytes, 'a page with a large value has no other entry');
-assert(LIMITS.maxLargeBytesInFlight >= LIMITS.maxLargeBytesPerSession, 'a session can use its budget');
-assert(LIMITS.maxWholeBytesInFlight >= 4 * LIMITS.largeValueBytes, 'several values can be under way');
 assert(
-  LIMITS.maxRequestBytesInFlight >= 2 * Math.max(LIMITS.maxLargeBytesInFlight, LIMITS.maxValueBytes) + 64 * MIB,
+  LIMITS.maxRequestBytesInFlight >= LIMITS.workingMemoryBytes + 2 * LIMITS.maxValueBytes + 64 * MIB,
   'large values that are taken in leave small requests their place',
 );
 assert(LIMITS.maxPeerMessageBytes >= LIMITS.maxClientMessageBytes, 'an accepted request fits a Raft message');
@@ -397,7 +390,7 @@ assert(LIMITS.maxRedisRequestBytes > LIMITS.maxAtomicBytes, 'the largest atomic 
 assert(LIMITS.maxRedisArguments > 2 * LIMITS.maxAtomicItems, 'MSET can name the maximum number of keys');
 assert(LIMITS.maxStagedMessageBytes > 2 * LIMITS.maxAtomicBytes, 'a staged program can consist of keys');
 assert(
-  LIMITS.maxRequestBytesInFlight > LIMITS.maxAtomicBytes + LIMITS.maxLargeBytesInFlight,
+  LIMITS.maxRequestBytesInFlight > LIMITS.maxAtomicBytes + LIMITS.workingMemoryBytes / 2,
   'the largest batch is accepted',
 );
 assert(LIMITS.maxRedisRequestsInFlight < LIMITS.maxRequestsInFlight, 'Redis clients leave others their places');

@@ -355,6 +355,30 @@ export const METRICS = {
     labels: ['phase'],
     values: ['stage', 'apply'],
   },
+  workingMemoryLimit: {
+    type: 'gauge',
+    name: 'dcache_working_memory_limit_bytes',
+    help: 'The budget for the memory that large requests need beside the store.',
+    labels: [],
+  },
+  workingMemory: {
+    type: 'gauge',
+    name: 'dcache_working_memory_bytes',
+    help: 'Working memory that large requests have claimed. The largest claim of each stage may exceed the budget.',
+    labels: ['stage'],
+  },
+  workingMemoryWaiting: {
+    type: 'gauge',
+    name: 'dcache_working_memory_waiting_requests',
+    help: 'Requests that wait for working memory.',
+    labels: ['stage'],
+  },
+  stalledClients: {
+    type: 'counter',
+    name: 'dcache_stalled_clients_total',
+    help: 'Clients dropped for sending or reading too slowly while others waited for working memory.',
+    labels: [],
+  },
   transactionAborts: {
     type: 'counter',
     name: 'dcache_cross_partition_aborts_total',

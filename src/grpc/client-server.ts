@@ -65,7 +65,6 @@ import { readRequest, type WireRequest } from './session/kv-requests.js';
 import { bindGrpcServer, closeGrpcServer, identityOf } from './server-connections.js';
 import { decodeRequest, serviceDefinition, undecodedDefinition } from './service-definition.js';
 import { SessionServer } from './session/session-server.js';
-import type { LargeValueBudgets } from './session/session-uploads.js';
 import { toGrpcStatus } from './status.js';
 import { addToolServices } from './tool-services.js';
 import { readUserSetting, writeUserReport } from './user-messages.js';
@@ -84,20 +83,19 @@ export class ClientServer {
   private readonly admin: ClusterAdmin;
   private readonly logger: Logger;
   private readonly sessions = new Set<SessionServer>();
-  private readonly budgets: LargeValueBudgets;
+  /** See `SessionUploadsDeps`. */
+  private readonly queued = { bytes: 0 };
   private readonly linkPeer: DataPeer | undefined;
   private readonly guard: PortGuard;
   private readonly links: ClientLinks;
 
   /**
-   * @param budgets The node's budgets for incoming large values.
    * @param linkPeer This node, if it accepts forwarding links. Other nodes learn of it on their sessions.
    * @param pubSub Receives the messages that other nodes publish.
    */
   constructor(
     service: RpcServer,
     admin: ClusterAdmin,
-    budgets: LargeValueBudgets,
     logger: Logger,
     linkPeer?: DataPeer,
     guard: PortGuard = OPEN_PORT,
@@ -107,7 +105,6 @@ export class ClientServer {
     this.links = new ClientLinks(service, logger, pubSub);
     this.service = service;
     this.admin = admin;
-    this.budgets = budgets;
     this.logger = logger;
     this.linkPeer = linkPeer;
     this.server = createGrpcServer(LIMITS.maxClientMessageBytes, 'clients');
@@ -279,8 +276,8 @@ export class ClientServer {
   }
 
   private openSession(call: ServerDuplexStream<Buffer, SessionResponse>, authContext: AuthContext): void {
-    const { service, budgets, linkPeer, logger } = this;
-    const session = new SessionServer({ call, authContext, service, budgets, linkPeer, logger });
+    const { service, queued, linkPeer, logger } = this;
+    const session = new SessionServer({ call, authContext, service, queued, linkPeer, logger });
     this.sessions.add(session);
     call.once('close', () => this.sessions.delete(session));
   }

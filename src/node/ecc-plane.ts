@@ -67,7 +67,13 @@ export class EccPlane implements NodePlane {
     const { k, m } = settings;
     this.linkSelf = { ...this.self, k, m, clusterId: () => this.store.currentView?.clusterId ?? '' };
     const { dialer } = security;
-    this.forwarder = new LinkForwarder({ self: this.linkSelf, logger: logger.child('forwarder'), metrics, dialer });
+    this.forwarder = new LinkForwarder({
+      self: this.linkSelf,
+      logger: logger.child('forwarder'),
+      metrics,
+      dialer,
+      memory: deps.workingMemory,
+    });
     const persist = (): Persist => this.store.currentView?.persist ?? settings.persist;
     const marker = new LimitMarker(config.dataFolder, logger);
     this.marker = marker;
@@ -99,6 +105,7 @@ export class EccPlane implements NodePlane {
     metrics.gauge('disk', { of: 'journal' }, () => this.store.checkpoints?.journalBytes ?? 0);
     metrics.gauge('unsavedGroups', {}, () => this.persistence.report.unsavedGroups);
     this.store = new ShardStore({
+      workingMemory: deps.workingMemory,
       pieceSizes: pieceSizesOfNode(),
       disk: {
         disk: this.persistence.folder,

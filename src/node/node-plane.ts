@@ -2,6 +2,7 @@
 import type { ControlActor } from '../actors/control/control-actor.js';
 import type { ControlRequests } from '../actors/control/control-options.js';
 import type { DataPlane } from '../actors/data/data-plane.js';
+import type { WorkingMemory } from '../actors/data/working-memory.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
 import type { Security } from '../security/node-security.js';
 import type { Logger } from '../base/log.js';
@@ -50,6 +51,7 @@ export interface NodePlaneDeps {
   readonly scripts: ScriptEngine;
   readonly watch: KeyWatch;
   readonly memory: Pick<ProcessMemory, 'pool' | 'buffers'>;
+  readonly workingMemory: WorkingMemory;
   /** The lease that the control thread publishes (actors/control/ecc/lease-memory.ts). */
   readonly lease: SharedArrayBuffer;
   /** Returns the control actor, or undefined until the control thread is up. */

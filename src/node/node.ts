@@ -18,10 +18,10 @@ import type { DataPlane, EccReport } from '../actors/data/data-plane.js';
 import { FieldSweeper } from '../actors/data/field-sweeper.js';
 import { RpcServer } from '../actors/rpc-server.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
+import { WorkingMemory } from '../actors/data/working-memory.js';
 import { eventLoopScheduler } from '../actors/runtime/scheduler.js';
 import { ThreadActor } from '../actors/runtime/thread-actor.js';
 import { ClientServer } from '../grpc/client-server.js';
-import { LargeValueBudgets } from '../grpc/session/session-uploads.js';
 import { type Health, type HttpServer, startHttpServer } from '../http/http-server.js';
 import { measureEventLoopDelay } from '../metrics/event-loop-delay.js';
 import { expose } from '../metrics/exposition.js';
@@ -178,6 +178,12 @@ export class Node {
     this.scripts.engine.isExpiryPaused = () => this.settings.pausedSinceMs !== undefined;
     const settings = new NodeSettings(config, (entries) => this.admin.proposeSettings(entries));
     this.settings = settings;
+    const workingMemory = new WorkingMemory({
+      scheduler: eventLoopScheduler,
+      metrics: this.metrics,
+      logger: logger.child('memory'),
+      onReleased: (bytes) => this.memory.onGarbage(bytes),
+    });
     const deps: NodePlaneDeps = {
       settings,
       config,
@@ -189,6 +195,7 @@ export class Node {
       scripts: this.scripts.engine,
       watch,
       memory: this.memory,
+      workingMemory,
       control: () => this.control?.ref,
       submit: (requests, onTaken) => this.control?.tell('submit', forAnotherThread(requests), onTaken),
       report: (report) => this.control?.tell('report', report),
@@ -214,7 +221,7 @@ export class Node {
       pause: (ms) => (ms <= 0 ? Promise.resolve() : pause(ms, undefined, { ref: false })),
       onFailed: () => this.metrics.counter('failedLogins', {}).add(),
     });
-    this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false));
+    this.service = new RpcServer(store, this.topology, this.metrics, new Access(logins, false), workingMemory);
     const { service } = this;
     this.activity = new ActivityWatch(
       config.nodeId,
@@ -253,7 +260,6 @@ export class Node {
       persistence: this.plane.persistence,
     });
     this.overviews = new Overviews(this.admin, calling.connectionArguments);
-    const budgets = new LargeValueBudgets();
     const linkPeer = config.ecc === undefined ? undefined : speaker;
     this.pubSub = new PubSub({
       topology: this.topology,
@@ -268,7 +274,6 @@ export class Node {
     this.clientServer = new ClientServer(
       service,
       this.admin,
-      budgets,
       logger.child('client-port'),
       linkPeer,
       clients.guard(this.security.guardClients({ protocols: ['h2'], refusal: '' })),

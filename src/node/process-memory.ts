@@ -16,6 +16,7 @@ const RELEASE_BYTES = 128 * 1024 ** 2;
 const TRIM_PERIODS = 10;
 /** A collection is incremental and frees buffers in the background, so the C heap is trimmed this many periods later. */
 const COLLECTION_PERIODS = 2;
+const MAX_GARBAGE_BYTES = 32 * 1024 ** 2;
 
 export type NodeAllocator = Pick<Allocator, 'trimHeap' | 'collectGarbage'> & SlabPages;
 
@@ -28,6 +29,7 @@ export class ProcessMemory {
   private readonly collector: IdleCollector;
   private heapLimits: HeapLimits | undefined;
   private releasedAtMs: number;
+  private garbageBytes = 0;
   private periodsUntilTrim = TRIM_PERIODS;
 
   constructor(allocator: NodeAllocator | undefined, meters: ProcessMeters) {
@@ -55,6 +57,14 @@ export class ProcessMemory {
       this.allocator?.trimHeap();
     }
     this.collector.check();
+  }
+
+  /** Reports memory that large requests have dropped while others wait for it. V8 would let several times as much pile up. */
+  onGarbage(bytes: number): void {
+    this.garbageBytes += bytes;
+    if (this.garbageBytes < MAX_GARBAGE_BYTES) return;
+    this.garbageBytes = 0;
+    this.allocator?.collectGarbage();
   }
 
   private shrink(): void {

@@ -45,6 +45,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     scripts,
     watch,
     memory,
+    workingMemory,
     onFailure,
   }: NodePlaneDeps) {
     this.forwarder = new LinkForwarder({
@@ -52,6 +53,7 @@ export class RaftPlane implements NodePlane, DataPlane {
       logger: logger.child('forwarder'),
       metrics,
       dialer: security.dialer,
+      memory: workingMemory,
     });
     const compression: Compression = new Compression({
       options: compressionOf(settings.compression),
@@ -69,6 +71,7 @@ export class RaftPlane implements NodePlane, DataPlane {
     const stateMachine = new StateMachine(store);
     this.router = new Router({
       metrics,
+      workingMemory,
       pieceSizes: pieceSizesOfNode(),
       defersBatches: (nowMs) => this.captures.gate.defersBatches(nowMs),
       stateMachine,

@@ -19,7 +19,7 @@ import { namesOf } from './commands/change-hash.js';
 import { SIGNPOST } from './hashes/bucket-records.js';
 import { bucketsFor, namesIn } from './hashes/hash-answers.js';
 import { StoredHash } from './hashes/stored-hash.js';
-import type { ByteRange, HashChange, FieldQuery, KeyRequest, KvRequest } from './requests.js';
+import type { ByteRange, HashChange, FieldQuery, GetRequest, KeyRequest, KvRequest } from './requests.js';
 import type { SegmentStore } from './segments/segment-store.js';
 
 /** A string that expires this soon is needed whole, because removing it takes all its records. */
@@ -29,6 +29,7 @@ const MAX_RESIZE_STEPS = 64;
 
 const UNKNOWN_TIME = (): number => Infinity;
 const NONE: ReadonlySet<Location> = new Set();
+const NO_FIELDS: FieldQuery = { type: 'fields', names: [] };
 const NO_LOCATIONS: readonly Location[] = [];
 
 /**
@@ -104,8 +105,13 @@ function neededForPart(store: SegmentStore, request: KeyRequest, timeMs: () => n
     return partition.table.droppedCount === 0 ? needed : addForResizing(store, request.key, request.change, needed);
   }
   if (request.type === 'get' && request.hash !== undefined)
-    return neededForAnswer(partition, request.key, request.hash);
+    return neededForAnswer(partition, request.key, isOnlyDescribed(store, request) ? NO_FIELDS : request.hash);
   return neededFor(partition, request.key, request.type !== 'inspect');
+}
+
+function isOnlyDescribed(store: SegmentStore, { key, ifLarge }: GetRequest): boolean {
+  if (ifLarge !== 'describe' || neededFor(store.partition, key, false).size > 0) return false;
+  return store.lookUp(key, store.clockMs) === 'hit' && store.entry.valueBytes > LIMITS.largeValueBytes;
 }
 
 /** Returns the records needed to read a whole hash. */

@@ -81,7 +81,9 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 
 function encode(commands: readonly Words[]): Buffer {
   const bulk = (word: string | number): string => `$${String(word).length}\r\n${word}\r\n`;
-  return Buffer.from([...commands, ['QUIT']].map((words) => `*${words.length}\r\n${words.map(bulk).join('')}`).join(''));
+  return Buffer.from(
+    [...commands, ['QUIT']].map((words) => `*${words.length}\r\n${words.map(bulk).join('')}`).join(''),
+  );
 }
 
 /** Returns the first error. Parsing the replies would delay the bystander, and no value contains a hyphen. */

@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { addNode } from '../../src/grpc/cluster-client.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { portHint } from '../../src/cli/hints/port-hint.js';
 import { askCluster } from '../../src/cli/ask-cluster.js';
@@ -13,7 +12,7 @@ async function startNode(
   add: () => Promise<void>,
 ): Promise<{ readonly server: ClientServer; readonly address: string }> {
   const cache = new FakeCache(() => Promise.reject(new Error('not asked')));
-  const server = new ClientServer(cache.service, { ...NO_ADMIN, addNode: add }, new LargeValueBudgets(), NULL_LOGGER);
+  const server = new ClientServer(cache.service, { ...NO_ADMIN, addNode: add }, NULL_LOGGER);
   return { server, address: `127.0.0.1:${await server.listen('127.0.0.1:0')}` };
 }
 

@@ -1,7 +1,6 @@
 /** Tests `dcache cluster remove` against a fake node. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { DcacheError, type ErrorCode } from '../../src/base/errors.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import ClusterRemove from '../../src/cli/commands/cluster/remove.js';
@@ -42,7 +41,7 @@ async function remove(node: string, answers: Answers): Promise<{ readonly result
     },
   };
   const { service } = new FakeCache(() => Promise.reject(new Error('not part of this test')));
-  const server = new ClientServer(service, admin, new LargeValueBudgets(), NULL_LOGGER);
+  const server = new ClientServer(service, admin, NULL_LOGGER);
   close = () => server.close(0);
   const address = `127.0.0.1:${await server.listen('127.0.0.1:0')}`;
   const log = vi.spyOn(ClusterRemove.prototype, 'log').mockReturnValue();

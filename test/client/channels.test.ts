@@ -1,7 +1,6 @@
 /** Tests the client library's `publish` and `subscribe` against real node ports. */
 import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { DcacheClient } from '../../src/client/client.js';
 import { bufferCodec, jsonCodec } from '../../src/client/codec.js';
@@ -30,15 +29,7 @@ async function openNodes(count: number, access?: Access): Promise<readonly OpenN
   const open = async (address: string): Promise<OpenNode> => {
     const { service } = new FakeCache(() => Promise.reject(new Error('nobody asks')), topology, access);
     const pubSub = newPubSub(new TopologyUpdates(() => topology), address);
-    const server = new ClientServer(
-      service,
-      NO_ADMIN,
-      new LargeValueBudgets(),
-      NULL_LOGGER,
-      undefined,
-      undefined,
-      pubSub,
-    );
+    const server = new ClientServer(service, NO_ADMIN, NULL_LOGGER, undefined, undefined, pubSub);
     await server.listen(address);
     const stop = (): Promise<void> => {
       pubSub.close();

@@ -105,8 +105,15 @@ describe('a large value', () => {
 
   test('that is sent before it is granted, or is longer than announced, ends its session and is not stored', async () => {
     const early = openSession();
-    // The first takes all that a session may have under way.
-    early.stream.write(Buffer.concat([announce(1, LIMITS.maxLargeBytesPerSession), announce(2, 10), piece(2, 10)]));
+    // The first two take all the memory that there is for input.
+    early.stream.write(
+      Buffer.concat([
+        announce(1, LIMITS.workingMemoryBytes / 2),
+        announce(2, LIMITS.workingMemoryBytes / 2),
+        announce(3, 10),
+        piece(3, 10),
+      ]),
+    );
     expect((await early.failed).code).toBe(status.INVALID_ARGUMENT);
     const long = openSession();
     long.stream.write(announce(1, 100));

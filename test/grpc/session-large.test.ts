@@ -2,11 +2,12 @@
  * Tests large values on a session between the real client and the real server. They travel in pieces in both
  * directions, interleaved with small requests.
  */
+import { WorkingMemory } from '../../src/actors/data/working-memory.js';
+import { eventLoopScheduler } from '../../src/actors/runtime/scheduler.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { SessionClient } from '../../src/grpc/session/session-client.js';
-import { LargeValueBudgets, SessionUploads, type WholeUpload } from '../../src/grpc/session/session-uploads.js';
-import { ByteBudget } from '../../src/net/byte-budget.js';
+import { SessionUploads, type WholeUpload } from '../../src/grpc/session/session-uploads.js';
 import { encodedReplyIn, requestFor } from '../../src/redis/exec/program-request.js';
 import { openCursor } from '../../src/service/sealed-cursor.js';
 import { requestBytes } from '../../src/store/request-sizes.js';
@@ -14,8 +15,9 @@ import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../src/store/r
 import { isScripted, type ScriptedTransaction } from '../../src/store/scripts.js';
 import { STAGED_SIGN } from '../../src/store/staged/staged-program.js';
 import { FakeNode, mapAnswers } from '../support/fake-node.js';
+import { VirtualScheduler } from '../support/virtual-scheduler.js';
 import { waitFor } from '../support/wait-for.js';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 
 const MIB = 1024 * 1024;
 const TIMEOUT_MS = 20_000;
@@ -131,7 +133,7 @@ describe('a staged batch', () => {
 
 describe('a request that is given up half-way', () => {
   test('up: is definitely not done, and its memory is free for others', async () => {
-    const limit = LIMITS.maxLargeBytesPerSession;
+    const limit = LIMITS.workingMemoryBytes / 2 + 1;
     const given = new AbortController();
     const first = ask(set('first', Buffer.alloc(limit, 1)), given.signal);
     const second = ask(set('second', Buffer.alloc(limit, 2)));
@@ -180,7 +182,7 @@ describe('a request that is given up half-way', () => {
 });
 
 test('a node that forwards takes large replies as far as its budget goes', async () => {
-  const budget = new ByteBudget(4 * MIB);
+  const budget = new WorkingMemory({ scheduler: eventLoopScheduler, limitBytes: 4 * MIB });
   const forwarder = new SessionClient(node.address, () => undefined, budget);
   const value = patterned(3 * MIB, 1);
   await ask(set('k', value));
@@ -202,29 +204,38 @@ test('a node that forwards takes large replies as far as its budget goes', async
   forwarder.close();
 });
 
-describe('the budgets of a node', () => {
+describe('the working memory of a node', () => {
   const refusals: DcacheError[] = [];
   const granted: number[] = [];
   const whole: WholeUpload[] = [];
-  const newUploads = (budgets: LargeValueBudgets): SessionUploads =>
+  const queued = { bytes: 0 };
+  let scheduler: VirtualScheduler;
+  let memory: WorkingMemory;
+  const newUploads = (): SessionUploads =>
     new SessionUploads({
-      budgets,
+      memory,
+      queued,
+      address: 'client',
       check: () => undefined,
+      mayReturn: () => true,
       onGrant: (id) => granted.push(id),
       onWhole: (upload) => whole.push(upload),
       onRefused: (_, error) => refusals.push(error),
     });
   const empty = set('k', new Uint8Array());
 
-  beforeEach(() => [refusals, granted, whole].forEach((list) => list.splice(0)));
+  beforeEach(() => {
+    [refusals, granted, whole].forEach((list) => list.splice(0));
+    scheduler = new VirtualScheduler();
+    memory = new WorkingMemory({ scheduler });
+  });
 
   test('a value for which there is no memory in time is refused with OVERLOADED, and nothing is done', async () => {
-    const budgets = new LargeValueBudgets();
-    const others = [newUploads(budgets), newUploads(budgets)];
-    others.forEach((uploads, i) => uploads.announce(i, empty, LIMITS.maxLargeBytesInFlight / 2, TIMEOUT_MS, false));
-    const uploads = newUploads(budgets);
+    const others = [newUploads(), newUploads()];
+    others.forEach((uploads, i) => uploads.announce(i, empty, LIMITS.workingMemoryBytes / 2, TIMEOUT_MS, false));
+    const uploads = newUploads();
     uploads.announce(9, empty, 2 * MIB, 30, false);
-    uploads.announce(10, empty, 2 * MIB, TIMEOUT_MS, true); // from a node: another budget
+    uploads.announce(10, empty, 2 * MIB, TIMEOUT_MS, true); // from a node: another stage
     expect(granted).toEqual([0, 1, 10]);
     await waitFor('it is refused', () => refusals.length === 1);
     expect(refusals[0]).toMatchObject({ code: 'OVERLOADED', outcome: 'not-done' });
@@ -232,32 +243,51 @@ describe('the budgets of a node', () => {
     uploads.announce(11, empty, 2 * MIB, TIMEOUT_MS, false);
     expect(granted).toEqual([0, 1, 10, 11]);
     for (const each of [...others, uploads]) each.dropAll();
-    expect([budgets.fromClients.usedBytes, budgets.fromNodes.usedBytes]).toEqual([0, 0]);
+    expect(memory.usedBytes).toBe(0);
   });
 
-  test('are used until the request with the value is over', () => {
-    const budgets = new LargeValueBudgets();
-    const uploads = newUploads(budgets);
+  test('a value that does not arrive while another waits is refused before its timeout', async () => {
+    const [stalled, waiting] = [newUploads(), newUploads()];
+    stalled.announce(1, empty, 40 * MIB, LIMITS.maxRequestTimeoutMs, false);
+    waiting.announce(2, empty, 40 * MIB, LIMITS.maxRequestTimeoutMs, false);
+    await scheduler.advance(60_000);
+    expect([granted, refusals.map(({ code }) => code)]).toEqual([[1, 2], ['OVERLOADED']]);
+    waiting.dropAll();
+  });
+
+  test('a forwarded value that waits for memory is returned before its deadline, to be sent again', async () => {
+    const uploads = newUploads();
+    uploads.announce(1, empty, 40 * MIB, TIMEOUT_MS, true);
+    uploads.announce(2, empty, 40 * MIB, TIMEOUT_MS, true);
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 0.6 * TIMEOUT_MS);
+    await scheduler.advance(1_000);
+    clock.mockRestore();
+    expect(refusals).toMatchObject([{ code: 'KEY_LOCKED', outcome: 'not-done' }]);
+    uploads.dropAll();
+  });
+
+  test('is used until the request with the value is over', () => {
+    const uploads = newUploads();
     uploads.announce(1, empty, 5, TIMEOUT_MS, false);
     uploads.onPiece(1, key('he'));
     uploads.onPiece(1, key('llo'));
     expect(whole.map(({ request }) => request)).toEqual([set('k', new Uint8Array(key('hello')))]);
-    expect(budgets.fromClients.usedBytes).toBe(5);
+    expect(memory.usedBytes).toBe(5);
     whole[0]?.release();
-    expect(budgets.fromClients.usedBytes).toBe(0);
+    expect(memory.usedBytes).toBe(0);
   });
 
-  test('let values that come whole go on as far as there is memory for their copies, the others behind them', () => {
-    const budgets = new LargeValueBudgets();
-    const uploads = newUploads(budgets);
-    const value = new Uint8Array(LIMITS.maxWholeBytesInFlight / 4);
-    for (let id = 0; id < 6; id++) uploads.addWhole(id, set('k', value), TIMEOUT_MS, false);
+  test('lets values that come whole go on as far as there is memory for their copies, the others behind them', async () => {
+    const uploads = newUploads();
+    const value = new Uint8Array(MIB);
+    for (let id = 0; id < 7; id++) uploads.addWhole(id, set('k', value), TIMEOUT_MS, false);
     const handedOn = (): number[] => whole.map(({ id }) => id);
-    expect([handedOn(), budgets.waitingBytes]).toEqual([[0, 1, 2, 3], 2 * value.length]);
+    expect([handedOn(), queued.bytes]).toEqual([[0, 1, 2, 3, 4], 2 * value.length]);
     whole[0]?.release();
-    expect(handedOn()).toEqual([0, 1, 2, 3, 4]);
+    await scheduler.advance(0);
+    expect(handedOn()).toEqual([0, 1, 2, 3, 4, 5]);
     uploads.dropAll();
     for (const { release } of whole) release();
-    expect([handedOn(), budgets.waitingBytes, budgets.wholeFromClients.usedBytes]).toEqual([[0, 1, 2, 3, 4], 0, 0]);
+    expect([handedOn().length, queued.bytes, memory.usedBytes]).toEqual([6, 0, 0]);
   });
 });

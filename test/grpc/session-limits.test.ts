@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { DcacheError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
@@ -35,7 +34,7 @@ let address: string;
 
 beforeEach(async () => {
   cache = new SizedCache();
-  server = new ClientServer(cache.service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+  server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
   address = `127.0.0.1:${await server.listen('127.0.0.1:0')}`;
 });
 

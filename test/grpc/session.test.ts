@@ -5,7 +5,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Topology } from '../../src/service/topology.js';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { SessionClient } from '../../src/grpc/session/session-client.js';
 import { SessionForwarder } from '../../src/grpc/session/session-forwarder.js';
 import { DcacheError } from '../../src/base/errors.js';
@@ -52,7 +51,7 @@ let topologies: Topology[];
 
 beforeEach(async () => {
   cache = new ScriptedCache();
-  server = new ClientServer(cache.service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+  server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
   port = await server.listen('127.0.0.1:0');
   topologies = [];
   client = new SessionClient(`127.0.0.1:${port}`, (topology) => topologies.push(topology));
@@ -76,7 +75,7 @@ test('a forwarder reports a port that a request could not connect to, until it i
   expect(forwarder.cannotConnect(address)).toBe(false);
   await new Promise((onFailure) => forwarder.forward(address, GET, PATIENCE_MS, { onReply: onFailure, onFailure }));
   expect(forwarder.cannotConnect(address)).toBe(true);
-  server = new ClientServer(cache.service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+  server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
   await server.listen(address);
   await waitFor('it has connected without a request', () => !forwarder.cannotConnect(address));
   forwarder.close();
@@ -170,7 +169,7 @@ describe('when a session breaks', () => {
     await arrive(1);
     await server.close(0);
     await broken;
-    server = new ClientServer(cache.service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+    server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
     await server.listen(`127.0.0.1:${port}`);
     // The old connection may be noticed to be gone only by the first request on it.
     const reply = failureOf(ask(GET)).then((answer) => (answer instanceof DcacheError ? ask(GET) : answer));

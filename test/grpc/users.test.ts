@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { listUsers, removeUser, setUser } from '../../src/grpc/cluster-client.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { readUserSetting, writeUserSetting } from '../../src/grpc/user-messages.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { reportUser, type UserSetting } from '../../src/service/cluster-admin.js';
@@ -24,7 +23,7 @@ beforeAll(async () => {
     listUsers: () => Promise.resolve([reportUser(APP)]),
   };
   const { service } = new FakeCache(() => Promise.reject(new Error('not asked')));
-  server = new ClientServer(service, admin, new LargeValueBudgets(), NULL_LOGGER);
+  server = new ClientServer(service, admin, NULL_LOGGER);
   address = `127.0.0.1:${await server.listen('127.0.0.1:0')}`;
 });
 afterAll(() => server.close(0));

@@ -5,7 +5,6 @@ import { eventLoopScheduler } from '../../src/actors/runtime/scheduler.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { acceptControlLink, ControlSendQueue } from '../../src/grpc/peer/control-link.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { dialClientLink } from '../../src/links/forwarding/client-link.js';
 import { RpcClient } from '../../src/links/forwarding/rpc-client.js';
 import { NearLink } from '../../src/links/near/near-link.js';
@@ -58,15 +57,7 @@ export function proxy(address: string, onWire: (wire: Wire) => void): Promise<st
 async function clientPort(dial: Listening['dial']): Promise<Listening> {
   const { service } = new FakeCache(() => new Promise(ignore), { ...raftTopology(), clusterId: CLUSTER });
   const pubSub = newPubSub(service.topology);
-  const server = new ClientServer(
-    service,
-    NO_ADMIN,
-    new LargeValueBudgets(),
-    NULL_LOGGER,
-    undefined,
-    undefined,
-    pubSub,
-  );
+  const server = new ClientServer(service, NO_ADMIN, NULL_LOGGER, undefined, undefined, pubSub);
   cleanups.push(() => server.close(0));
   return { address: `127.0.0.1:${await server.listen('127.0.0.1:0')}`, dial };
 }

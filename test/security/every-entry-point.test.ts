@@ -9,7 +9,6 @@ import { ClientServer } from '../../src/grpc/client-server.js';
 import { ClusterDefinition } from '../../src/grpc/generated/dcache/v1/cluster.js';
 import { KvDefinition } from '../../src/grpc/generated/dcache/v1/kv.js';
 import { SessionClient } from '../../src/grpc/session/session-client.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { ROUTES, startHttpServer, type HttpServer } from '../../src/http/http-server.js';
 import { COMMANDS } from '../../src/redis/commands/command-table.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
@@ -28,7 +27,7 @@ const { access } = cache.service;
 beforeEach(() => access.setUsers([ROOT]));
 
 describe('gRPC', () => {
-  const server = new ClientServer(cache.service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+  const server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
   let client: Client;
   let address: string;
 

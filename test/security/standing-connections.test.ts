@@ -4,7 +4,6 @@
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { ClientServer } from '../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { PasswordLogins } from '../../src/security/logins.js';
 import { hashPassword } from '../../src/security/passwords.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
@@ -56,7 +55,7 @@ async function redisPort(access: Access): Promise<FakeRedisPort> {
 /** A program that names itself, at a node whose users are these. */
 async function programAt(access: Access): Promise<DcacheClient> {
   const { service } = new FakeCache(answer, undefined, access);
-  const server = new ClientServer(service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+  const server = new ClientServer(service, NO_ADMIN, NULL_LOGGER);
   const endpoints = [`127.0.0.1:${await server.listen('127.0.0.1:0')}`];
   const client = new DcacheClient({ endpoints, user: 'shop', password: PASSWORD });
   opened.push(

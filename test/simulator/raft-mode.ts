@@ -1,6 +1,7 @@
 /** Implements Raft mode in the simulator. Every node has a replica of the store, to which it applies the log. */
 import { Compression } from '../../src/actors/compression/compression.js';
 import type { ControlRequests } from '../../src/actors/control/control-options.js';
+import { WorkingMemory } from '../../src/actors/data/working-memory.js';
 import { DataSide } from '../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../src/actors/raft-mode/state-machine.js';
@@ -97,6 +98,7 @@ export class RaftSimPlane implements SimPlane {
       stateMachine: this.stateMachine,
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), bondTo(parts.clusterId)),
       scheduler: thread,
+      workingMemory: new WorkingMemory({ scheduler: thread }),
       wallMs: () => clock.nowMs(),
       memoryRules,
       pieceSizes: SIM_PIECES,

@@ -3,7 +3,6 @@ import type { ScrubRun } from '../../src/actors/data/data-plane.js';
 import type { Topology } from '../../src/service/topology.js';
 import { ClientServer } from '../../src/grpc/client-server.js';
 import { DcacheError } from '../../src/base/errors.js';
-import { LargeValueBudgets } from '../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
 import type { KvReply, KvRequest } from '../../src/store/requests.js';
 import { FakeCache, NO_ADMIN } from './fake-cache.js';
@@ -24,7 +23,7 @@ export class FakeNode {
   private constructor(answer: Answer) {
     this.answer = answer;
     const admin = { ...NO_ADMIN, scrub: () => this.scrubs() };
-    this.server = new ClientServer(this.cache.service, admin, new LargeValueBudgets(), NULL_LOGGER);
+    this.server = new ClientServer(this.cache.service, admin, NULL_LOGGER);
   }
 
   static async start(answer: Answer): Promise<FakeNode> {

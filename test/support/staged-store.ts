@@ -79,6 +79,7 @@ export class StagedStore {
       ...terms,
       engine: { openStaged },
       source: this.source(),
+      claim: { onUsage: () => undefined },
       script: scriptOf(text),
     });
     const growthBytes = [...outcome.growth].reduce((sum, { bytes }) => sum + withKeyOverhead(bytes), 0);

@@ -244,7 +244,7 @@ export class PendingRequests implements Among {
   ): PendingRequest<Request> | undefined {
     // The largest staged batch must fit, and batches must leave capacity for other requests while they run.
     const bytes = Math.min(requestBytes(request), LIMITS.maxAtomicBytes);
-    const spareBytes = isStaged(request) ? LIMITS.maxLargeBytesInFlight : 0;
+    const spareBytes = isStaged(request) ? LIMITS.workingMemoryBytes / 2 : 0;
     const isFull =
       this.open.size >= LIMITS.maxRequestsInFlight ||
       this.openBytes + bytes + spareBytes > LIMITS.maxRequestBytesInFlight;

@@ -9,6 +9,7 @@ import type { KeyWatch } from '../../store/watch/key-watch.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
 import type { TransactionGate } from '../data/transaction-gate.js';
+import type { WorkingMemory } from '../data/working-memory.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { Slices } from '../runtime/slices.js';
 import type { GroupSteps } from './group-steps.js';
@@ -61,6 +62,7 @@ export interface NodeDeps {
   readonly routes: PartitionRoutes;
   readonly gate: TransactionGate;
   readonly coordinatorState: CoordinatorState;
+  readonly workingMemory: WorkingMemory;
   giveBack(pending: PendingRequest): void;
   /** Returns the error for writes while the journal waits for a failed disk. */
   diskTrouble(): DcacheError | undefined;

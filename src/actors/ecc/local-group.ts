@@ -304,6 +304,7 @@ export class LocalGroup implements GroupPort {
         routes,
         gate,
         shared: this.deps.coordinatorState,
+        memory: this.deps.workingMemory,
         metrics,
         wallMs,
       },

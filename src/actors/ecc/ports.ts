@@ -23,6 +23,7 @@ import type { WrittenSnapshot } from '../control/snapshots/snapshot-keeper.js';
 import type { Forwarder } from '../data/request-router.js';
 import type { SnapshotFiles } from '../data/snapshot-files.js';
 import type { PieceSizes } from '../data/piece-sizes.js';
+import type { WorkingMemory } from '../data/working-memory.js';
 import type { RebuildPriority } from '../recovery/rebuild-scheduler.js';
 import type { RebuildPool } from '../recovery/segment-solver.js';
 import type { Scheduler } from '../runtime/scheduler.js';
@@ -170,6 +171,7 @@ export interface ShardStoreDeps extends ShardStoreEvents {
   readonly code: Code;
   /** How large values are split. Defaults to the values in LIMITS. */
   readonly pieceSizes?: PieceSizes;
+  readonly workingMemory: WorkingMemory;
   /** The interval between full scrubs of this node's data. 0 disables automatic scrubs. */
   readonly scrubIntervalMs: number;
   /** After a holder has been down this long, its segments are rebuilt proactively. 0 means never. */

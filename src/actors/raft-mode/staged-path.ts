@@ -19,7 +19,9 @@ import { KeyReserved } from '../../store/watch/reservations.js';
 import { type KeySnapshot, snapshotOf, type SnapshotReader } from '../data/key-snapshots.js';
 import type { PendingRequest } from '../data/pending-request.js';
 import { waitedMsOf } from '../data/reservation-waits.js';
+import type { WorkingMemory } from '../data/working-memory.js';
 import type { Scheduler } from '../runtime/scheduler.js';
+import { ExecutionClaim, MemoryNeeded } from '../staged/execution-claim.js';
 import { Conflict, copyHorizonMs, inSlices, type KeySource } from '../staged/key-source.js';
 import { runStaged, withKeyOverhead } from '../staged/run-staged.js';
 import type { LeaderLocks, LockHolder } from './leader-locks.js';
@@ -28,8 +30,6 @@ import type { ReservedKeys } from './reserved-keys.js';
 import { type PendingScript, scriptReply } from './unlogged-scripts.js';
 import type { EntryOutcome, WritePath } from './write-path.js';
 
-/** Each program may hold much memory, so only this many run at a time. */
-const MAX_PROGRAMS = 8;
 const ENTRY_TIMEOUT_MS = 2 * LIMITS.defaultRequestTimeoutMs;
 const RETRY_MS = 20;
 const MAX_OVERLAP_MS = 500;
@@ -41,6 +41,7 @@ export interface StagedPathDeps {
   readonly reserved: ReservedKeys;
   readonly writes: WritePath;
   readonly scheduler: Scheduler;
+  readonly memory: WorkingMemory;
   readonly sizes: StepSizes;
   readonly watch: KeyWatch | undefined;
   readonly logger: Logger;
@@ -58,8 +59,12 @@ export interface StagedPathDeps {
   flushLater(): void;
 }
 
-interface Running {
+interface Program {
   readonly pending: PendingScript;
+  readonly claim: ExecutionClaim;
+}
+
+interface Running extends Program {
   readonly holder: LockHolder;
   readonly term: number;
 }
@@ -68,7 +73,8 @@ export class StagedPath {
   /** The writes and scripts that wait for locks. */
   readonly waiters = new LockWaiters();
   private readonly deps: StagedPathDeps;
-  private queue: PendingScript[] = [];
+  /** The programs that have their working memory. */
+  private queue: Program[] = [];
   /** The flushes that have begun or wait. No program starts meanwhile. */
   private flushes: PendingRequest[] = [];
   /** The ids of the batches that this node is applying. */
@@ -86,7 +92,12 @@ export class StagedPath {
 
   /** @param pending A staged program with a confirmed read index. */
   add(pending: PendingScript): void {
-    this.queue.push(pending);
+    void this.enqueue({ pending, claim: new ExecutionClaim(this.deps.memory, pending, this.deps.scheduler) });
+  }
+
+  private async enqueue({ pending, claim }: Program): Promise<void> {
+    await claim.acquire();
+    this.queue.push({ pending, claim });
     this.onProgress();
   }
 
@@ -108,17 +119,20 @@ export class StagedPath {
     if (locks.isEmpty && this.queue.length === 0 && this.waiters.isEmpty) return;
     this.wakeSleepers();
     if (!deps.leads() || locks.isEmpty) this.releaseWaiters();
-    if (!deps.leads()) for (const pending of this.queue.splice(0)) if (!pending.settled) deps.route(pending);
+    for (const { pending, claim } of deps.leads() ? [] : this.queue.splice(0)) {
+      claim.release();
+      if (!pending.settled) deps.route(pending);
+    }
     const term = deps.term();
     if (term === 0) return;
     for (const [id, { isResolved }] of store.batches.all) {
       const isOrphan = ![...locks.holders].some(({ batch }) => batch === id);
       if ((isResolved || isOrphan) && !this.applying.has(id)) void this.finish(id, term);
     }
-    while (locks.holders.size < MAX_PROGRAMS && this.flushes.every(({ settled }) => settled)) {
-      const pending = this.queue.shift();
-      if (pending === undefined) return;
-      void this.complete({ pending, holder: locks.open(), term });
+    while (this.flushes.every(({ settled }) => settled)) {
+      const program = this.queue.shift();
+      if (program === undefined) return;
+      void this.complete({ ...program, holder: locks.open(), term });
     }
   }
 
@@ -127,11 +141,14 @@ export class StagedPath {
     const { scheduler, locks, logger } = this.deps;
     const { pending, holder } = running;
     let reservedKey: Uint8Array | undefined;
+    let needsMemory = false;
     for (let failedMs: number | undefined; this.isWanted(running);) {
       const startMs = scheduler.nowMs();
       try {
         pending.done(scriptReply(await this.attempt(running, copyHorizonMs(failedMs))));
       } catch (error) {
+        needsMemory = error instanceof MemoryNeeded;
+        if (needsMemory) break;
         if (error instanceof KeyReserved) {
           reservedKey = error.key;
           break;
@@ -146,9 +163,11 @@ export class StagedPath {
       }
     }
     locks.release(holder);
+    running.claim.release();
     this.releaseWaiters();
     scheduler.soon(() => {
       if (reservedKey !== undefined) this.deps.reserved.waits.park(pending, reservedKey);
+      else if (needsMemory) void this.enqueue(running);
       else if (!pending.settled) this.deps.route(pending);
       this.onProgress();
     });
@@ -179,6 +198,7 @@ export class StagedPath {
     const outcome = await runStaged({
       engine,
       source,
+      claim: running.claim,
       script: { ...script, program },
       declared,
       seed,

@@ -8,9 +8,10 @@ import { isStorableKey } from '../../store/request-checks.js';
 import { ALWAYS, FOREVER, type KeyRequest, type Script } from '../../store/requests.js';
 import type { BuiltKeys, ScriptEngine, StagedProgram, StagedResult } from '../../store/scripts.js';
 import type { BatchEffects, StoredKey } from '../../store/staged/plan-batch.js';
+import type { ExecutionClaim } from './execution-claim.js';
 import { inSlices, type KeySource } from './key-source.js';
+import { MeteredKeys } from './metered-keys.js';
 import type { StagedKey } from './staged-key.js';
-import { StagedKeys } from './staged-keys.js';
 
 /** A time slice costs about as much as fetching this many bytes. */
 const SLICE_BYTES = 128 * 1024;
@@ -23,6 +24,7 @@ const KEY_OVERHEAD_BYTES = 24;
 export interface StagedRunDeps {
   readonly engine: Pick<ScriptEngine, 'openStaged'>;
   readonly source: KeySource;
+  readonly claim: Pick<ExecutionClaim, 'onUsage'>;
   readonly script: Script;
   readonly declared: readonly Uint8Array[];
   readonly isHere?: BuiltKeys;
@@ -40,7 +42,7 @@ export interface StagedOutcome extends StagedResult, Pick<BatchEffects, 'stored'
 /** Rejects with a Conflict, KeyReserved or a DcacheError, and has then had no effect. */
 export async function runStaged(deps: StagedRunDeps): Promise<StagedOutcome> {
   const { source, declared, horizonMs } = deps;
-  const keys = new StagedKeys(source);
+  const keys = new MeteredKeys(source, deps.claim);
   await inSlices(
     source,
     forEachPaced(declared, (key) => isStorableKey(key) && keys.want(key)),
@@ -78,7 +80,7 @@ export function withKeyOverhead(growthBytes: number): number {
 async function runOnce(
   { source, seed, isHere }: StagedRunDeps,
   program: StagedProgram,
-  keys: StagedKeys,
+  keys: MeteredKeys,
   nowMs: number,
   waits: { left: number },
 ): Promise<StagedResult | undefined> {
@@ -93,12 +95,15 @@ async function runOnce(
     takersOf: (key) => keys.find(toLatin1(key))?.snapshot.takers ?? 1,
     reservedMs: (key) => keys.find(toLatin1(key))?.snapshot.reservedMs,
     prefetch: (key) => waits.left > 0 && !isGuessing() && keys.prefetch(key),
+    onUsage: (bytes) => (keys.runBytes = bytes),
   };
   keys.isRunInvalid = false;
   const slices = program.run(keys.read, nowMs, remote, isHere);
   for (let idleSlices = 0; ;) {
     const { missCount } = keys;
     const { value: result } = slices.next();
+    // A run that has ended only gets closer to releasing its memory.
+    if (result === undefined) keys.checkUsage();
     const isWaiting = keys.hasMisses && !isGuessing();
     if (isWaiting) waits.left--;
     else keys.costBytes += SLICE_BYTES;

@@ -8,6 +8,7 @@
  * order; those on the other path may overtake them.
  */
 import type { Forwarder } from '../../actors/data/request-router.js';
+import type { WorkingMemory } from '../../actors/data/working-memory.js';
 import { eventLoopScheduler, type Scheduler } from '../../actors/runtime/scheduler.js';
 import { parseAddress } from '../../base/address.js';
 import type { Logger } from '../../base/log.js';
@@ -39,6 +40,7 @@ export interface LinkForwarderOptions {
   readonly self: LinkSelf | ClientSelf;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly memory?: WorkingMemory;
   readonly scheduler?: Scheduler;
   readonly timings?: LinkTimings;
   readonly dialer?: Dialer;
@@ -62,6 +64,7 @@ export class LinkForwarder implements Forwarder {
     self,
     logger,
     metrics,
+    memory,
     scheduler = eventLoopScheduler,
     timings = DEFAULT_TIMINGS,
     dialer = PLAIN,
@@ -75,14 +78,15 @@ export class LinkForwarder implements Forwarder {
       () => scheduler.nowMs(),
       (address) => this.dial(address),
     );
-    this.sessions = new SessionForwarder(() => self.clusterId(), dialer);
+    this.sessions = new SessionForwarder(() => self.clusterId(), dialer, memory);
     this.byLink = metrics.counter('forwardedRequests', { way: 'link' });
     this.bySession = metrics.counter('forwardedRequests', { way: 'session' });
   }
 
   forward(clientAddress: string, request: KvRequest, timeoutMs: number, caller: Caller): void {
     const link = this.links.to(clientAddress);
-    if (link?.isReady === true && isSmall(request)) {
+    // The link would only redirect a read that is known to be large.
+    if (link?.isReady === true && isSmall(request) && (request.type !== 'get' || request.ifLarge !== 'claimed')) {
       this.byLink.add();
       return link.ask(request, timeoutMs, caller);
     }
@@ -117,7 +121,9 @@ export class LinkForwarder implements Forwarder {
       timings: this.timings,
       dialer: this.dialer,
       askBySession: (request, timeoutMs, caller) => {
-        this.forwardBySession(clientAddress, request, timeoutMs, caller);
+        if (request.type === 'get' && request.ifLarge === 'describe')
+          this.forward(clientAddress, { type: 'inspect', key: request.key }, timeoutMs, caller);
+        else this.forwardBySession(clientAddress, request, timeoutMs, caller);
       },
       onOver: (end) => {
         this.links.onClosed(clientAddress, PAUSE_MS);

@@ -14,13 +14,13 @@
  * requests wait here in order until they time out.
  */
 import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
+import type { WorkingMemory } from '../../actors/data/working-memory.js';
 import type { DataPeer } from '../../actors/ecc/ports.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { asDcacheError, DcacheError, type ErrorCode } from '../../base/errors.js';
 import { isNodeId } from '../../base/ids.js';
 import { LIMITS } from '../../base/limits.js';
 import { CLIENT_LINK_VERSION } from '../../links/forwarding/kv-frames.js';
-import type { ByteBudget } from '../../net/byte-budget.js';
 import { deferredFlush } from '../../net/deferred-flush.js';
 import { abortError, brokenError, timeoutError } from '../../net/request-outcomes.js';
 import { GRACE_MS, type RpcCall, RpcChannel } from '../../net/rpc-channel.js';
@@ -127,13 +127,13 @@ export class SessionClient {
   /**
    * @param address The host:port of a client port. The constructor does not connect.
    * @param onTopology Called when the node reports where requests can be sent.
-   * @param budget Bounds the memory for large values in replies. Without it they are all accepted as they arrive.
+   * @param memory Bounds the memory for large values in replies. Without it they are all accepted as they arrive.
    * @param bond Identifies the intended cluster, whichever node responds at the address.
    */
   constructor(
     address: string,
     onTopology: (topology: Topology) => void = () => undefined,
-    budget?: ByteBudget,
+    memory?: WorkingMemory,
     bond: ClusterBond = new FirstCluster(),
     dialer: Dialer = PLAIN,
   ) {
@@ -141,7 +141,7 @@ export class SessionClient {
     this.address = address;
     this.onTopology = onTopology;
     this.bond = bond;
-    this.downloads = new SessionDownloads(budget, (id) => {
+    this.downloads = new SessionDownloads(memory, (id) => {
       this.grants.push(id);
       this.flushLater();
     });

@@ -1,11 +1,11 @@
 /**
  * Receives the large values of replies at this end of a Session. Each is announced with its reply, granted when the
- * budget allows, and reassembled from pieces. The client library has no budget, since its caller requested the values
+ * memory budget allows, and reassembled from pieces. The client library has no budget, since its caller requested the values
  * and gets all of them. A forwarding node has one, and charges each value to it until the value has been passed on.
  */
+import type { WorkingMemory } from '../../actors/data/working-memory.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { ByteBudget } from '../../net/byte-budget.js';
 import type { KvReply, KvRequest } from '../../store/requests.js';
 import { isStaged } from '../../store/scripts.js';
 import type { WholeReply } from './kv-replies.js';
@@ -19,14 +19,14 @@ interface Download {
 }
 
 export class SessionDownloads {
-  private readonly budget: ByteBudget | undefined;
+  private readonly memory: WorkingMemory | undefined;
   private readonly onGrant: (id: number) => void;
   private readonly incoming = new IncomingValues();
   private readonly downloads = new Map<number, Download>();
 
   /** @param onGrant Called when the value of that reply may be sent. */
-  constructor(budget: ByteBudget | undefined, onGrant: (id: number) => void) {
-    this.budget = budget;
+  constructor(memory: WorkingMemory | undefined, onGrant: (id: number) => void) {
+    this.memory = memory;
     this.onGrant = onGrant;
   }
 
@@ -51,8 +51,11 @@ export class SessionDownloads {
       this.incoming.expect(id, valueBytes);
       this.onGrant(id);
     };
-    if (this.budget === undefined) grant();
-    else download.giveBack = this.budget.take(valueBytes, grant);
+    const { memory } = this;
+    if (memory === undefined || (request.type === 'get' && request.ifLarge === 'claimed')) return grant();
+    const claim = memory.open('download', this);
+    download.giveBack = () => memory.release(claim);
+    if (memory.grow(claim, valueBytes, grant)) grant();
   }
 
   /**

@@ -1,10 +1,10 @@
 /** Forwards requests to the primary or leader over one Session per node, which is kept while it is in use. */
+import type { WorkingMemory } from '../../actors/data/working-memory.js';
 import type { DataPeer } from '../../actors/ecc/ports.js';
 import type { Forwarder } from '../../actors/data/request-router.js';
 import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Caller, KvRequest } from '../../store/requests.js';
-import { ByteBudget } from '../../net/byte-budget.js';
 import { PLAIN, type Dialer } from '../../security/dialer.js';
 import { bondTo, type ClusterBond } from '../cluster-bond.js';
 import { SessionClient } from './session-client.js';
@@ -27,14 +27,13 @@ interface UsedSession {
 export class SessionForwarder implements Forwarder {
   /** The sessions by client address. */
   private readonly sessions = new Map<string, UsedSession>();
-  /** The budget for large values in replies, held until they have been passed on. */
-  private readonly budget = new ByteBudget(LIMITS.maxLargeBytesInFlight);
-
+  private readonly memory: WorkingMemory | undefined;
   private readonly bond: ClusterBond;
   private readonly dialer: Dialer;
 
   /** @param clusterId Returns this node's cluster id, which is empty until it is known. */
-  constructor(clusterId: () => string, dialer: Dialer = PLAIN) {
+  constructor(clusterId: () => string, dialer: Dialer = PLAIN, memory?: WorkingMemory) {
+    this.memory = memory;
     this.dialer = dialer;
     this.bond = bondTo(clusterId);
   }
@@ -96,7 +95,7 @@ export class SessionForwarder implements Forwarder {
       this.sessions.delete(address);
       session.close();
     }
-    const session = new SessionClient(clientAddress, () => undefined, this.budget, this.bond, this.dialer);
+    const session = new SessionClient(clientAddress, () => undefined, this.memory, this.bond, this.dialer);
     const opened = { session, usedAtMs: 0, hasFailed: false };
     this.sessions.set(clientAddress, opened);
     return opened;

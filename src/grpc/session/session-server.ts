@@ -25,15 +25,14 @@ import { toGrpcStatus } from '../status.js';
 import { writeError } from './kv-replies.js';
 import { readRequest } from './kv-requests.js';
 import { EMPTY_RESPONSE, SessionReplies } from './session-replies.js';
-import { hasCountedValue, type LargeValueBudgets, SessionUploads } from './session-uploads.js';
+import { hasCountedValue, SessionUploads, type SessionUploadsDeps } from './session-uploads.js';
 
 type Call = ServerDuplexStream<Buffer, SessionResponse>;
 
 export interface SessionServerDeps {
   readonly call: Call;
   readonly service: RpcServer;
-  /** The node-wide budgets for large values. */
-  readonly budgets: LargeValueBudgets;
+  readonly queued: SessionUploadsDeps['queued'];
   /** Where this node accepts forwarding links, if it does. */
   readonly linkPeer: DataPeer | undefined;
   readonly authContext: AuthContext;
@@ -73,7 +72,7 @@ export class SessionServer {
   /** Serves the call until either end closes it. */
   constructor(deps: SessionServerDeps) {
     this.deps = deps;
-    const { call, authContext, service, budgets, linkPeer, logger } = deps;
+    const { call, authContext, service, queued, linkPeer, logger } = deps;
     this.replies = new SessionReplies(
       call,
       () => this.takeTopology(),
@@ -81,8 +80,11 @@ export class SessionServer {
       linkPeer && { nodeId: linkPeer.nodeId, address: linkPeer.dataAddress },
     );
     this.uploads = new SessionUploads({
-      budgets,
+      memory: service.memory,
+      queued,
+      address: authContext.address,
       check: (request, valueBytes) => service.check(authContext, request, valueBytes),
+      mayReturn: () => service.knownFeatures?.stagedBatches === true,
       onGrant: (id) => this.replies.addGrant(id),
       onWhole: ({ id, request, forwarded, timeLeftMs, release }) => {
         const work = { id, request, forwarded, timeoutMs: timeLeftMs, release };

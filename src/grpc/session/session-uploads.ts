@@ -1,26 +1,16 @@
 /**
- * Receives large values from one client. Each is announced with its request, granted oldest first as the session and
- * node budgets allow, reassembled from pieces, and then passed on with its request. Smaller values that arrived in one
- * message are passed on under the same budgets. A request has no effect until its value is complete: if the client
+ * Receives large values from one client. Each is announced with its request, granted as the node's working
+ * memory allows, reassembled from pieces, and then passed on with its request. Smaller values that arrived in one
+ * message are passed on under the same budget. A request has no effect until its value is complete: if the client
  * cancels, dies or is too slow, the partial value is dropped.
  */
+import { keyLocked } from '../../actors/data/pending-request.js';
+import type { Claim, Stage, WorkingMemory } from '../../actors/data/working-memory.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ByteBudget } from '../../net/byte-budget.js';
 import type { KvRequest } from '../../store/requests.js';
 import { isCut, isStreamable, joinRequest, type StreamedRequest, type ValueRequest } from './large-requests.js';
 import { IncomingValues } from './value-pieces.js';
-
-/** The node's memory budgets for incoming values (LIMITS.maxLargeBytesInFlight), shared by all its sessions. */
-export class LargeValueBudgets {
-  readonly fromClients = new ByteBudget(LIMITS.maxLargeBytesInFlight);
-  readonly fromNodes = new ByteBudget(LIMITS.maxLargeBytesInFlight);
-  /** The budgets for values that arrived in one message. */
-  readonly wholeFromClients = new ByteBudget(LIMITS.maxWholeBytesInFlight);
-  readonly wholeFromNodes = new ByteBudget(LIMITS.maxWholeBytesInFlight);
-  /** The total size of the values that are waiting for budget. */
-  waitingBytes = 0;
-}
 
 /** A request whose value is complete. */
 export interface WholeUpload {
@@ -34,9 +24,15 @@ export interface WholeUpload {
 }
 
 export interface SessionUploadsDeps {
-  readonly budgets: LargeValueBudgets;
+  readonly memory: WorkingMemory;
+  /** The size of the values that have arrived in one message and wait for memory, on all sessions of the node. */
+  readonly queued: { bytes: number };
+  /** The client's address, for the log. */
+  readonly address: string;
   /** Throws a DcacheError if the request would be invalid with a value of this size. */
   check(request: KvRequest, valueBytes: number): void;
+  /** Returns whether other nodes resend a request that is refused with KEY_LOCKED. */
+  mayReturn(): boolean;
   /** Called when the value of that request may be sent. */
   onGrant(id: number): void;
   onWhole(upload: WholeUpload): void;
@@ -44,11 +40,10 @@ export interface SessionUploadsDeps {
   onRefused(id: number, error: DcacheError): void;
 }
 
-/**
- * The size above which a value counts against the budgets. While a value is processed it exists in several copies: in
- * the log, and on its way to other nodes and to disk.
- */
+/** The size above which a value needs a claim. */
 const COUNTED_BYTES = 32 * 1024;
+/** A value that is not processed in pieces exists in several copies: in the log, and on its way to other nodes and to disk. */
+const WHOLE_COPIES = 8;
 
 /** Returns whether a value that arrived in one message is charged to a budget like one that arrives in pieces. */
 export function hasCountedValue(request: KvRequest): request is ValueRequest {
@@ -69,7 +64,7 @@ interface Upload {
   readonly forwarded: boolean;
   readonly deadlineMs: number;
   readonly timer: NodeJS.Timeout;
-  release: () => void;
+  readonly claim: Claim;
   /** Called when the upload is passed on, rejected or dropped. */
   onForgotten: () => void;
   isGranted: boolean;
@@ -77,7 +72,6 @@ interface Upload {
 
 export class SessionUploads {
   private readonly deps: SessionUploadsDeps;
-  private readonly sessionBudget = new ByteBudget(LIMITS.maxLargeBytesPerSession);
   private readonly uploads = new Map<number, Upload>();
   private readonly incoming = new IncomingValues();
 
@@ -106,8 +100,13 @@ export class SessionUploads {
         `${this.uploads.size} values of this session wait to be sent, the limit is ${LIMITS.maxAnnouncedValues}; wait for some of them`,
       );
     }
-    const upload = this.begin(id, request, timeoutMs, forwarded);
+    const stage = request.type === 'transaction' ? 'program' : forwarded ? 'forwarded-input' : 'input';
+    const upload = this.begin(id, request, timeoutMs, forwarded, stage);
     this.reserve(upload, valueBytes, () => {
+      const { memory, address } = this.deps;
+      const onStalled = (): void => this.refuse(id, 'the value arrived too slowly while others waited for its memory');
+      memory.awaitClient(upload.claim, { address, onStalled });
+      upload.isGranted = true;
       this.incoming.expect(id, valueBytes);
       this.deps.onGrant(id);
     });
@@ -118,20 +117,19 @@ export class SessionUploads {
    * @throws DcacheError with OVERLOADED if too many bytes are waiting.
    */
   addWhole(id: number, request: ValueRequest, timeoutMs: number, forwarded: boolean): void {
-    const { budgets } = this.deps;
     const { value } = request;
-    if (budgets.waitingBytes + value.length > LIMITS.maxRequestBytesInFlight) {
+    const { queued } = this.deps;
+    if (queued.bytes + value.length > LIMITS.maxRequestBytesInFlight) {
       throw new DcacheError(
         'OVERLOADED',
-        `values of ${budgets.waitingBytes} bytes are queued on this node, the limit is ` +
+        `values of ${queued.bytes} bytes are queued on this node, the limit is ` +
           `${LIMITS.maxRequestBytesInFlight}; retry shortly`,
       );
     }
-    const upload = this.begin(id, request, timeoutMs, forwarded);
-    budgets.waitingBytes += value.length;
-    upload.onForgotten = () => (budgets.waitingBytes -= value.length);
-    const budget = forwarded ? budgets.wholeFromNodes : budgets.wholeFromClients;
-    upload.release = budget.take(value.length, () => this.finish(id, upload, value));
+    const upload = this.begin(id, request, timeoutMs, forwarded, forwarded ? 'forwarded-value' : 'value');
+    queued.bytes += value.length;
+    upload.onForgotten = () => (queued.bytes -= value.length);
+    this.reserve(upload, WHOLE_COPIES * value.length, () => this.finish(id, upload, value));
   }
 
   /** @throws DcacheError with INVALID_ARGUMENT for a piece that was not granted or is too long. */
@@ -148,71 +146,61 @@ export class SessionUploads {
     const upload = this.uploads.get(id);
     if (upload === undefined) return;
     this.forget(id, upload);
-    upload.release();
+    this.deps.memory.release(upload.claim);
   }
 
   dropAll(): void {
     for (const id of [...this.uploads.keys()]) this.drop(id);
   }
 
-  private begin(id: number, request: StreamedRequest, timeoutMs: number, forwarded: boolean): Upload {
+  private begin(id: number, request: StreamedRequest, timeoutMs: number, forwarded: boolean, stage: Stage): Upload {
     if (this.uploads.has(id)) throw new DcacheError('INVALID_ARGUMENT', `the request id ${id} is used twice`);
     const timer = setTimeout(() => this.onTooSlow(id, timeoutMs), timeoutMs);
     const deadlineMs = performance.now() + timeoutMs;
-    const nothing = (): void => undefined;
     const upload: Upload = {
       request,
       forwarded,
       deadlineMs,
       timer,
-      release: nothing,
-      onForgotten: nothing,
+      claim: this.deps.memory.open(stage, this),
+      onForgotten: () => undefined,
       isGranted: false,
     };
     this.uploads.set(id, upload);
+    // The deadline of another node cannot be extended from here, so its request is returned in time, and is sent again.
+    upload.claim.onWaiting = () => {
+      if (!forwarded || deadlineMs - performance.now() > timeoutMs / 2 || !this.deps.mayReturn()) return;
+      this.drop(id);
+      this.deps.onRefused(id, keyLocked());
+    };
     return upload;
   }
 
   private reserve(upload: Upload, bytes: number, onGranted: () => void): void {
-    const { budgets } = this.deps;
-    const nodeBudget = upload.forwarded ? budgets.fromNodes : budgets.fromClients;
-    let ofNode = (): void => undefined;
-    const ofSession = this.sessionBudget.take(bytes, () => {
-      // Still inside of `take` when there is room at once.
-      ofNode = nodeBudget.take(bytes, () => {
-        upload.isGranted = true;
-        onGranted();
-      });
-    });
-    upload.release = () => {
-      ofNode();
-      ofSession();
-    };
+    if (this.deps.memory.grow(upload.claim, bytes, onGranted)) onGranted();
   }
 
   private finish(id: number, upload: Upload, value: Uint8Array): void {
+    const { memory } = this.deps;
+    const { claim, forwarded } = upload;
     this.forget(id, upload);
+    memory.awaitClient(claim, undefined);
     const timeLeftMs = Math.max(1, Math.floor(upload.deadlineMs - performance.now()));
-    // Asked for late: it may be granted before `reserve` has returned.
-    const release = (): void => upload.release();
-    this.deps.onWhole({
-      id,
-      request: joinRequest(upload.request, value),
-      forwarded: upload.forwarded,
-      timeLeftMs,
-      release,
-    });
-    // A staged batch may run for minutes. From here on, the limit of requests in flight bounds its memory.
-    if (upload.request.type === 'transaction') release();
+    const release = (): void => memory.release(claim);
+    this.deps.onWhole({ id, request: joinRequest(upload.request, value), forwarded, timeLeftMs, release });
   }
 
   private onTooSlow(id: number, timeoutMs: number): void {
     const isGranted = this.uploads.get(id)?.isGranted === true;
-    this.drop(id);
     const what = isGranted
       ? `the value did not arrive within ${timeoutMs} ms`
       : `there was no memory for the value within ${timeoutMs} ms: too many large values are in flight`;
-    this.deps.onRefused(id, new DcacheError('OVERLOADED', `${what}; nothing was changed, retry with a longer timeout`));
+    this.refuse(id, what, 'retry with a longer timeout');
+  }
+
+  private refuse(id: number, problem: string, advice = 'retry'): void {
+    this.drop(id);
+    this.deps.onRefused(id, new DcacheError('OVERLOADED', `${problem}; nothing was changed, ${advice}`));
   }
 
   private forget(id: number, upload: Upload): void {

@@ -9,7 +9,7 @@ import { errorFields, type Logger } from '../../base/log.js';
 import type { RpcServer } from '../../actors/rpc-server.js';
 import type { Link, LinkProtocol, LinkEnd } from '../../net/link.js';
 import { LIMITS } from '../../base/limits.js';
-import { pinning, releaseReply } from '../../store/requests.js';
+import { describing, pinning, releaseReply } from '../../store/requests.js';
 import type { AuthContext } from '../../service/access.js';
 import type { KvAnswer } from '../../service/ask.js';
 import { emptyFrame, type Frame, unexpectedFrame } from '../../net/frame.js';
@@ -140,12 +140,13 @@ class AnsweringLink implements LinkProtocol {
     if (known !== undefined) return this.add(id, this.answerOf(known));
     this.open++;
     // A large value is not copied to find out that it is one.
-    const asked = request.type === 'get' ? pinning(request) : request;
+    const asked = request.type === 'get' ? describing(pinning(request)) : request;
     this.service.ask(authContext, asked, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
   }
 
-  private readonly onOutcome = (id: number, outcome: KvAnswer | DcacheError): void => {
+  private readonly onOutcome = (id: number, outcome: KvAnswer | DcacheError | undefined): void => {
     this.open--;
+    if (outcome === undefined) return this.add(id, BY_SESSION);
     this.add(id, outcome instanceof DcacheError ? { type: 'failed', error: outcome } : this.answerOf(outcome));
   };
 
@@ -180,7 +181,8 @@ class AnsweringLink implements LinkProtocol {
 /** A request that arrived over a link, where it is identified by its id. */
 class LinkRequest extends PendingRequest {
   private readonly id: number;
-  private readonly onOutcome: (id: number, outcome: KvAnswer | DcacheError) => void;
+  /** The outcome is undefined for a value that is too large for the link. */
+  private readonly onOutcome: (id: number, outcome: KvAnswer | DcacheError | undefined) => void;
 
   constructor(id: number, onOutcome: LinkRequest['onOutcome']) {
     super();
@@ -189,7 +191,7 @@ class LinkRequest extends PendingRequest {
   }
 
   protected answered(answer: KvAnswer): void {
-    this.onOutcome(this.id, answer);
+    this.onOutcome(this.id, answer.type === 'inspect' && this.request.type === 'get' ? undefined : answer);
   }
 
   protected refused(error: DcacheError): void {

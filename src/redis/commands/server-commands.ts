@@ -233,6 +233,9 @@ function memory(node: RedisNode): Section {
     maxmemory_policy: node.settings.values['maxmemory-policy'],
     mem_fragmentation_ratio: (used === 0 ? 0 : resident / used).toFixed(2),
     mem_fragmentation_bytes: resident - used,
+    dcache_working_memory_limit: node.service.memory.limitBytes,
+    dcache_working_memory_used: node.service.memory.usedBytes,
+    dcache_working_memory_waiting: node.service.memory.waitingCount,
     number_of_cached_scripts: node.scripts.texts.count,
   };
 }

@@ -6,7 +6,7 @@ import { DcacheError } from '../../base/errors.js';
 import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { isStorableKey } from '../../store/request-checks.js';
 import { requestBytes } from '../../store/request-sizes.js';
-import { isWrite } from '../../store/requests.js';
+import { describing, isWrite } from '../../store/requests.js';
 import { mayFreeMemory, scatterGather } from '../fallback/index.js';
 import type { Reply } from '../resp/replies.js';
 import { decodeReplies } from '../scripts/program.js';
@@ -48,8 +48,9 @@ export function startCommand(
     if (isMultiKey(command, args)) return runMultiKey(client, command, args);
     if (hasManyFields(command, args)) return runHandler(client, command, args);
     const all = requestsOf(command, args);
-    const request = all[0];
-    if (request === undefined || all.length > 1) return runDirect(requests, command, args);
+    const [only] = all;
+    if (only === undefined || all.length > 1) return runDirect(requests, command, args);
+    const request = only.type === 'get' ? describing(only) : only;
     caller.args = args;
     if (requests.tryAsk(request, caller)) return undefined;
     if (isWrite(request) && requestBytes(request) <= SMALL_WRITE_BYTES) {

@@ -14,6 +14,9 @@ import { Pace } from './pacing.js';
 import { askProgram, isStoreFull } from './program-request.js';
 import { aboveLimit, limitRefusal } from './unit-size.js';
 
+/** The size of a reply is not known in advance. This also limits how many staged requests a node has in flight. */
+const EXPECTED_REPLY_BYTES = 4 * 1024 * 1024;
+
 /** Distinguishes the refusal of a staged batch from that of one step, because smaller steps may still fit. */
 export class NoMemoryToStage extends DcacheError {
   constructor(cause: DcacheError) {
@@ -33,12 +36,15 @@ export async function askStaged(
   program: Uint8Array | CommandList,
   readsOnly: boolean,
 ): Promise<Uint8Array> {
-  const staged = await new Pace().through(checkAndEncode(client, keys, program));
-  const encodedReply = await askProgram(ask, keys.slice(0, 1), { program: staged, readsOnly }).catch(
-    (error: unknown) => {
+  const run = async (): Promise<Uint8Array> => {
+    const staged = await new Pace().through(checkAndEncode(client, keys, program));
+    return askProgram(ask, keys.slice(0, 1), { program: staged, readsOnly });
+  };
+  const encodedReply = await client.memory
+    .forReply(EXPECTED_REPLY_BYTES, client.wait === undefined, run, ({ length }) => length)
+    .catch((error: unknown) => {
       throw isStoreFull(error) ? new NoMemoryToStage(error) : error;
-    },
-  );
+    });
   if (isTooMuch(encodedReply)) throw aboveLimit(`would read, write or return more than ${LIMITS.maxAtomicBytes} bytes`);
   return encodedReply;
 }

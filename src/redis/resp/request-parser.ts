@@ -94,6 +94,11 @@ export class RequestParser {
     return this.isExcessive ? unread : unread + this.pieceBytes + this.bytes + this.args.length * ARGUMENT_BYTES;
   }
 
+  /** The bytes of the current argument that have not arrived, and will be held. */
+  get missingBytes(): number {
+    return this.isExcessive ? 0 : Math.max(0, this.length - this.pieceBytes);
+  }
+
   /** The number of arguments held for an incomplete request. */
   get heldWords(): number {
     return this.args.length;

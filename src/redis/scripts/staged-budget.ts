@@ -28,6 +28,9 @@ export const STAGED_LIMITS: StagedLimits = {
 export const STEPS_PER_SLICE = 40_000;
 /** The cost of a request to the overlay. */
 const REQUEST_STEPS = 40;
+/** The objects with which the overlay holds a key, and a written field. */
+const KEY_BYTES = 1_000;
+const FIELD_BYTES = 300;
 
 /** Stops a staged program without any effect. A script cannot catch this. */
 export class LimitExceeded extends Error {}
@@ -53,6 +56,13 @@ export class StagedBudget implements Meter {
 
   get isPauseDue(): boolean {
     return this.steps >= STEPS_PER_SLICE;
+  }
+
+  /** Estimates the memory of the run. What it has read is usually in its reply, or in a script's variables. */
+  get heldBytes(): number {
+    const { usage, keyCount } = this.overlay;
+    const objectBytes = KEY_BYTES * keyCount + FIELD_BYTES * usage.writtenFields;
+    return usage.readBytes + usage.writtenBytes + objectBytes;
   }
 
   onBytes(bytes: number, fields: number): void {

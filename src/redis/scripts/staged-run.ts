@@ -105,6 +105,7 @@ export class StagedRunner {
           if (!remote.isGuessing()) this.killable = undefined;
           return result;
         }
+        remote.onUsage?.(budget.heldBytes);
         yield;
       }
       return withoutEffects(KILLED);

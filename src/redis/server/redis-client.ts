@@ -27,6 +27,7 @@ import type { ScriptTexts } from '../scripts/script-texts.js';
 import { splitWokenKeys } from '../scripts/woken-keys.js';
 import type { ClientPause } from './client-pause.js';
 import type { CommandStats } from './command-stats.js';
+import { ConnectionMemory } from './connection-memory.js';
 import { ownParts, type SlotOwners } from './slot-owners.js';
 import { type Broker, Subscriptions } from './subscriptions.js';
 
@@ -116,6 +117,7 @@ export class RedisClient {
   /** The client's identity and permissions. */
   readonly authContext: AuthContext;
   readonly requests: OrderedRequests;
+  readonly memory: ConnectionMemory;
   readonly address: string;
   readonly localAddress: string;
   /** The clients of all connections to this port, including this one. */
@@ -188,6 +190,8 @@ export class RedisClient {
     this.stats = parts.stats;
     this.authContext = parts.authContext;
     this.requests = new OrderedRequests(parts.node.service, parts.authContext, (answer) => this.untilServed(answer));
+    const onStalled = (): void => this.cutOff();
+    this.memory = new ConnectionMemory(parts.node.service.memory, { address: parts.address, onStalled });
   }
 
   /** Waits until the blocked clients that a program has woken are served. Returns undefined if it has woken none. */

@@ -13,6 +13,7 @@ import { LIMITS } from '../../base/limits.js';
 import { errorFields, type Logger } from '../../base/log.js';
 import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { readSocket, type SocketReader } from '../../net/socket-reads.js';
+import { describing } from '../../store/requests.js';
 import { declaresNoWrites } from '../commands/script-commands.js';
 import { enqueue } from '../commands/transaction-commands.js';
 import { type Command, CommandError, mustBeBarrier } from '../exec/command.js';
@@ -38,7 +39,7 @@ import {
 } from '../resp/replies.js';
 import { ProtocolError, RequestParser, type RedisRequest } from '../resp/request-parser.js';
 import { Tracking } from '../tracking/tracking.js';
-import type { Holder, InputMemory } from './input-memory.js';
+import { FREE_BYTES } from './connection-memory.js';
 import { feedMonitors } from './monitors.js';
 import { HUNG_UP, type RedisClient, type QueuedCommand } from './redis-client.js';
 import { type Batch, ReplySlot } from './reply-slot.js';
@@ -48,7 +49,6 @@ export interface SharedByConnections {
   readonly commands: ReadonlyMap<string, Command>;
   readonly output: ReplyBuffer;
   readonly logger: Logger;
-  readonly memory: InputMemory;
   /** The number of requests in flight across all connections. */
   inProgress: number;
   /**
@@ -66,8 +66,6 @@ export interface SharedByConnections {
   onClosed(connection: RedisConnection): void;
 }
 
-/** The bytes of an incomplete request that a connection may hold without accounting for them. */
-const FREE_BYTES = 64 * 1024;
 /** The number of requests that a client may have in flight before the size of its replies is known. */
 const FIRST_REQUESTS = 128;
 /** This many bytes of replies are written without waiting for the rest of their batch. */
@@ -81,7 +79,7 @@ const SLOW_MS = 60_000;
 /** How long after its last reply a client that does not disconnect is cut off. */
 const LINGER_MS = 1_000;
 
-export class RedisConnection implements Holder, SocketReader {
+export class RedisConnection implements SocketReader {
   readonly client: RedisClient;
   private readonly socket: Socket;
   private readonly shared: SharedByConnections;
@@ -113,7 +111,6 @@ export class RedisConnection implements Holder, SocketReader {
   private inputEnded = false;
   /** Once set, nothing more is read. */
   private isEnding = false;
-  private holdsMemory = false;
   private waitsForMemory = false;
 
   constructor(client: RedisClient, socket: Socket, shared: SharedByConnections) {
@@ -138,7 +135,10 @@ export class RedisConnection implements Holder, SocketReader {
       Promise.resolve(this.run(command, args)).catch((error: unknown) => this.failure(command, error));
     socket.setNoDelay(true);
     readSocket(socket, this);
-    socket.on('drain', () => this.advance());
+    socket.on('drain', () => {
+      this.countOutput();
+      this.advance();
+    });
     socket.on('end', () => {
       this.inputEnded = true;
       this.endWait();
@@ -167,18 +167,13 @@ export class RedisConnection implements Holder, SocketReader {
     this.socket.destroy();
   }
 
-  /** Resumes reading, now that there is memory for the rest of the request. */
-  readOn(): void {
-    this.waitsForMemory = false;
-    this.advance();
-  }
-
   /** Starts all requests that may start now. */
   advance(): void {
     this.isBeginning = true;
     const isHeldUp = !this.beginAll();
     this.isBeginning = false;
     if (isHeldUp) {
+      this.client.memory.onInputPaused();
       // Reading the socket detects whether a blocked client has disconnected.
       if (!this.client.isBlocked || this.parser.heldBytes > FREE_BYTES) this.socket.pause();
       return;
@@ -191,11 +186,13 @@ export class RedisConnection implements Holder, SocketReader {
 
   private onWait(waits: boolean): void {
     this.shared.inProgress += waits ? -1 : 1;
+    const blocked = this.places.findLast(({ reply }) => reply === undefined);
     if (!waits) {
-      const blocked = this.places.findLast(({ reply }) => reply === undefined);
       if (blocked !== undefined) blocked.startedAtMs = performance.now();
       return void this.socket.pause();
     }
+    blocked?.releaseInput();
+    this.client.memory.releaseFinished();
     this.shared.onAnswered();
     this.letPushedPass();
     if (this.isEnding || this.inputEnded) this.endWait();
@@ -267,6 +264,7 @@ export class RedisConnection implements Holder, SocketReader {
       else writeReply(output, reply, protocol);
     }
     const bytes = output.flushTo(socket);
+    this.countOutput();
     this.client.stats.outputBytes += bytes;
     this.usualReplyBytes = Math.max(bytes / ready, this.usualReplyBytes * 0.9);
     for (const { reply = null, onSent } of done) onSent?.(reply);
@@ -298,6 +296,7 @@ export class RedisConnection implements Holder, SocketReader {
     const bytes = pushed.length === 1 ? first : Buffer.concat(pushed);
     this.client.stats.outputBytes += bytes.length;
     socket.write(bytes);
+    if (this.client.memory.output !== undefined) this.countOutput();
     const nowMs = performance.now();
     if (socket.writableLength < MUCH_PUSHED_BYTES) this.keptUpAtMs = nowMs;
     const isSlow = nowMs - this.keptUpAtMs > SLOW_MS;
@@ -345,20 +344,23 @@ export class RedisConnection implements Holder, SocketReader {
     }
   }
 
-  /**
-   * The buffered bytes of an incomplete request or transaction count against the input memory once they exceed a small
-   * allowance.
-   */
+  /** Claims memory for an incomplete request or transaction, and stops reading until it is granted. */
   private countHeldBytes(): void {
-    const bytes = this.parser.heldBytes + (this.client.transaction?.bytes ?? 0);
-    if (bytes > FREE_BYTES) {
-      this.holdsMemory = true;
-      this.waitsForMemory = !this.shared.memory.hold(this, bytes);
-      if (this.waitsForMemory) this.socket.pause();
-    } else if (this.holdsMemory) {
-      this.holdsMemory = false;
-      this.shared.memory.release(this);
-    }
+    const { parser, client } = this;
+    const bytes = parser.heldBytes + (client.transaction?.bytes ?? 0);
+    if (bytes <= FREE_BYTES) return client.memory.releaseInput();
+    this.waitsForMemory = !client.memory.onInput(bytes, parser.missingBytes, () => {
+      this.waitsForMemory = false;
+      this.advance();
+    });
+    if (this.waitsForMemory) this.socket.pause();
+  }
+
+  /** Replies behind an unanswered request do not count, because that request may be waiting for memory. */
+  private countOutput(): void {
+    const { socket, places, client } = this;
+    const readyBytes = places[0]?.reply === undefined ? 0 : this.readyBytes;
+    client.memory.onOutput(socket.destroyed ? 0 : socket.writableLength + readyBytes);
   }
 
   private begin(request: RedisRequest): void {
@@ -368,6 +370,7 @@ export class RedisConnection implements Holder, SocketReader {
     if (command instanceof CommandError) return this.tell(this.refuse(command));
     const place = new ReplySlot(this, command, this.client.protocol, this.batch);
     this.places.push(place);
+    if (this.client.transaction === undefined || command.name === 'exec') place.input = this.client.memory.takeInput();
     const mustWait = mustAwaitCatchUp(this.client, command) || this.isPaused(command, args);
     place.isBarrier = mustWait || mustBeBarrier(command, args) || lacksFeature(this.client, command);
     if (place.isBarrier) this.isHeld = true;
@@ -409,6 +412,11 @@ export class RedisConnection implements Holder, SocketReader {
     if (this.client.node.hangsUp && isClusterFailure(reply)) this.cutOff();
     place.reply = reply;
     this.readyBytes += replyBytes(reply);
+    place.releaseInput();
+    if (this.client.memory.hasFinished) {
+      this.countOutput();
+      this.client.memory.releaseFinished();
+    }
     if (place.isBarrier) {
       this.isHeld = false;
       place.protocol = this.client.protocol; // what HELLO answers is in the one that it has chosen
@@ -501,7 +509,8 @@ export class RedisConnection implements Holder, SocketReader {
       const untouched = this.client.isNoTouch ? tryReadUntouched(this.client, command, args) : undefined;
       if (untouched !== undefined) return untouched;
       const request = node.stagesEverything ? undefined : command.fastPath?.requestOf(args);
-      if (request !== undefined && requests.tryAskPlain(request, place)) return undefined;
+      if (request !== undefined && requests.tryAskPlain(request.type === 'get' ? describing(request) : request, place))
+        return undefined;
       return startCommand(this.client, command, args, place);
     } catch (error) {
       return this.failure(command, error);
@@ -557,7 +566,8 @@ export class RedisConnection implements Holder, SocketReader {
   private onClosed(): void {
     this.isEnding = true;
     this.endWait();
-    this.shared.memory.release(this);
+    this.client.memory.releaseInput();
+    this.countOutput();
     if (this.client.isListening) this.client.listening.removeAll();
     this.client.stopTracking();
     this.flush();

@@ -15,7 +15,6 @@ import { COMMANDS } from '../commands/command-table.js';
 import { CommandStats } from './command-stats.js';
 import { RedisClient, type RedisNode } from './redis-client.js';
 import { eventLoopScheduler } from '../../actors/runtime/scheduler.js';
-import { InputMemory } from './input-memory.js';
 import { RedisConnection, type SharedByConnections } from './redis-connection.js';
 import { ReplyBuffer } from '../resp/replies.js';
 import { closeIdleConnections } from './idle-timeout.js';
@@ -65,7 +64,6 @@ export class RedisServer {
       commands: options.commands ?? COMMANDS,
       output: new ReplyBuffer(),
       logger,
-      memory: new InputMemory(LIMITS.maxLargeBytesInFlight, eventLoopScheduler),
       inProgress: 0,
       hasTimeFor: (connection) => this.hasTimeFor(connection),
       waitForSpace: (connection) => void this.waitingForSpace.add(connection),

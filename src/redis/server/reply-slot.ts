@@ -1,9 +1,12 @@
 /** Holds a connection's state for a request that it has started. */
+import type { Claim } from '../../actors/data/working-memory.js';
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
-import { DcacheError } from '../../base/errors.js';
+import { asDcacheError, DcacheError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import { ITEMS_A_PIECE } from '../../base/paced.js';
 import { keyIn } from '../../store/databases.js';
+import type { GetRequest } from '../../store/requests.js';
 import type { Command } from '../exec/command.js';
 import { type Outcome, replyFrom } from '../exec/direct-command.js';
 import { keysAmong } from '../exec/key-arguments.js';
@@ -11,6 +14,7 @@ import { LoneCommand } from '../exec/lone-command.js';
 import { InOrder } from '../exec/ordered-requests.js';
 import { finishRefused, loneReplyFrom, mustEscalate } from '../exec/run-command.js';
 import { errorWord, isError, type Protocol, type Reply } from '../resp/replies.js';
+import { FREE_BYTES } from './connection-memory.js';
 import type { RedisClient } from './redis-client.js';
 
 interface PlaceOwner {
@@ -29,6 +33,8 @@ export interface Batch {
 }
 
 const MOST_LOGGED_BYTES = 128;
+/** A collection is copied from the store, and then into its reply. */
+const COLLECTION_COPIES = 2;
 const NO_ARGS: readonly Buffer[] = [];
 
 /** A started command and the slot for its reply. */
@@ -49,6 +55,8 @@ export class ReplySlot extends InOrder {
   onSent: ((reply: Reply) => void) | undefined;
   /** Whether no later command may overtake this one. */
   isBarrier = false;
+  /** The claim for its arguments, if they are large. */
+  input: Claim | undefined;
   readonly batch: Batch;
   private readonly connection: PlaceOwner;
 
@@ -66,7 +74,8 @@ export class ReplySlot extends InOrder {
   }
 
   onAnswer(outcome: Outcome): void {
-    const { command, args } = this;
+    const { command, args, request } = this;
+    if (request.type === 'get' && request.ifLarge === 'describe' && this.maybeReadAgain(request, outcome)) return;
     let { lone } = this;
     this.args = NO_ARGS;
     let reply: Reply | undefined;
@@ -118,6 +127,32 @@ export class ReplySlot extends InOrder {
       from: authContext.address,
       clientName: name.slice(0, MOST_LOGGED_BYTES),
     });
+  }
+
+  releaseInput(): void {
+    if (this.input !== undefined) this.connection.client.node.service.memory.release(this.input);
+    this.input = undefined;
+  }
+
+  /**
+   * Repeats a read once there is memory for its value, and keeps its position meanwhile. That applies to a value that was
+   * only described, and to one for a full connection: a pipeline may have started many reads before their size was known.
+   */
+  private maybeReadAgain(request: GetRequest, outcome: Outcome): boolean {
+    if (outcome instanceof DcacheError) return false;
+    const { client } = this.connection;
+    let bytes = outcome.type === 'get' ? (outcome.value?.length ?? 0) : 0;
+    if (outcome.type === 'inspect') bytes = outcome.valueBytes;
+    else if (bytes <= FREE_BYTES || client.buffered()[1] < LIMITS.maxRedisBacklogBytes) return false;
+    const claimed: GetRequest = { ...request, ifLarge: 'claimed' };
+    this.request = claimed;
+    void client.memory
+      .forReply(request.hash === undefined ? bytes : COLLECTION_COPIES * bytes, true, () =>
+        client.requests.askImmediately(claimed),
+      )
+      .catch(asDcacheError)
+      .then((answer) => this.onAnswer(answer));
+    return true;
   }
 
   private finish(reply: Reply): void {

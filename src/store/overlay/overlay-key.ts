@@ -54,6 +54,8 @@ export interface RemoteKeys {
    * pause before that command, so that they are fetched.
    */
   readonly prefetch?: (key: Uint8Array) => boolean;
+  /** Receives an estimate of the memory that a staged run holds, after each time slice. */
+  readonly onUsage?: (bytes: number) => void;
 }
 
 /** The command that is running on an overlay. */

@@ -1,5 +1,6 @@
 /** Runs the data sides of several nodes on one virtual clock, with fake links and a fake control side. */
 import type { PublishedGrant } from '../../../src/actors/control/ecc/lease-memory.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { dataMessageBytes } from '../../../src/replication/message-codec.js';
 import { copyOfBulk } from '../../support/copy-of-bulk.js';
 import { MetricsRecorder } from '../../../src/metrics/recorder.js';
@@ -76,6 +77,7 @@ export class VirtualNode {
       disk: { disk: this.disk, rules: nodes.diskRules, persist: () => nodes.persist },
       self: this.self,
       scheduler: nodes.scheduler,
+      workingMemory: new WorkingMemory({ scheduler: nodes.scheduler }),
       wallMs: () => 1_000_000 + nodes.scheduler.nowMs(),
       forwarder: {
         forward: (address, request, timeoutMs, caller) => nodes.forward(address, request, timeoutMs, caller),

@@ -2,6 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { DataSide } from '../../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
@@ -74,6 +75,7 @@ beforeEach(async () => {
     stateMachine,
     forwarder: { forward: () => undefined },
     scheduler,
+    workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000,
     memoryRules: NO_CAP,
     scripts: new NodeScripts(NULL_LOGGER, watch).engine,

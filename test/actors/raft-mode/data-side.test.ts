@@ -1,6 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { WrittenSnapshot } from '../../../src/actors/control/snapshots/snapshot-keeper.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { DataSide } from '../../../src/actors/raft-mode/data-side.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
@@ -34,6 +35,7 @@ class Fixture {
         forward: (...[, , , caller]) => caller.onFailure(new DcacheError('UNREACHABLE', 'there is nobody')),
       },
       scheduler: new VirtualScheduler(),
+      workingMemory: new WorkingMemory({ scheduler: new VirtualScheduler() }),
       wallMs: () => 0,
       memoryRules: NO_CAP,
       logger: NULL_LOGGER,

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -65,6 +66,7 @@ class Fixture {
       },
     },
     scheduler: this.scheduler,
+    workingMemory: new WorkingMemory({ scheduler: this.scheduler }),
     wallMs: () => 0,
 
     memoryRules: NO_CAP,

@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { LoggedRepacking } from '../../../src/actors/compression/compression.js';
 import { PackedWrites } from '../../../src/actors/compression/packed-writes.js';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { DcacheError } from '../../../src/base/errors.js';
@@ -101,6 +102,7 @@ beforeEach(() => {
         }),
     },
     scheduler,
+    workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => wallMs,
     get memoryRules() {
       return memoryRules;

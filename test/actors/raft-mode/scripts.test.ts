@@ -1,6 +1,7 @@
 /** Tests scripts on the Raft mode leader, with a fake control side. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ControlRequests } from '../../../src/actors/control/control-options.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import { Router } from '../../../src/actors/raft-mode/raft-router.js';
 import { StateMachine } from '../../../src/actors/raft-mode/state-machine.js';
 import { NodeScripts } from '../../../src/redis/scripts/node-scripts.js';
@@ -66,6 +67,7 @@ beforeEach(() => {
     stateMachine: new StateMachine(store),
     forwarder: { forward: (_, request) => void forwarded.push(request) },
     scheduler,
+    workingMemory: new WorkingMemory({ scheduler }),
     wallMs: () => 1_000_000 + clockAheadMs + scheduler.nowMs(),
     memoryRules: NO_CAP,
     scripts: new NodeScripts(NULL_LOGGER, watch).engine,

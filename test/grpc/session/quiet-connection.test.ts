@@ -4,7 +4,6 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ClientServer } from '../../../src/grpc/client-server.js';
 import { SessionClient } from '../../../src/grpc/session/session-client.js';
-import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { ALWAYS, FOREVER, type KvReply, type KvRequest } from '../../../src/store/requests.js';
 import { FakeCache, NO_ADMIN } from '../../support/fake-cache.js';
@@ -19,12 +18,7 @@ let client: SessionClient;
 let links: Socket[];
 
 beforeEach(async () => {
-  server = new ClientServer(
-    new FakeCache(() => Promise.resolve(DONE)).service,
-    NO_ADMIN,
-    new LargeValueBudgets(),
-    NULL_LOGGER,
-  );
+  server = new ClientServer(new FakeCache(() => Promise.resolve(DONE)).service, NO_ADMIN, NULL_LOGGER);
   const port = await server.listen('127.0.0.1:0');
   links = [];
   router = createServer((socket) => {

@@ -8,7 +8,6 @@ import { openDataLinks, type SocketDataLinks } from '../../../src/links/data/dat
 import { ForwardingServer } from '../../../src/links/forwarding/forwarding-server.js';
 import { LinkForwarder } from '../../../src/grpc/session/link-forwarder.js';
 import { ClientServer } from '../../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
 import { MetricsRecorder } from '../../../src/metrics/recorder.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NODE_AUTH_CONTEXT } from '../../../src/service/access.js';
@@ -73,7 +72,7 @@ export class AskedNode {
     const dataAddress = typeof tells === 'object' ? tells.address : `127.0.0.1:${node.links.port}`;
     const linkPeer = tells === 'nothing' ? undefined : { nodeId: nodeId('n2'), dataAddress };
     const { service } = node.cache;
-    node.clientServer = new ClientServer(service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER, linkPeer);
+    node.clientServer = new ClientServer(service, NO_ADMIN, NULL_LOGGER, linkPeer);
     node.port = await node.clientServer.listen('127.0.0.1:0');
     return node;
   }

@@ -4,7 +4,6 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { RpcClient } from '../../../src/links/forwarding/rpc-client.js';
 import { dialClientLink } from '../../../src/links/forwarding/client-link.js';
 import { ClientServer } from '../../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
 import { emptyFrame, MARK } from '../../../src/net/frame.js';
 import type { LinkEnd } from '../../../src/net/link.js';
 import { clientDialer, type ClientCredentials } from '../../../src/security/client-dialer.js';
@@ -35,7 +34,7 @@ const cache = new FakeCache(
   { ...raftTopology(), clusterId: CLUSTER },
   access,
 );
-const server = new ClientServer(cache.service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER);
+const server = new ClientServer(cache.service, NO_ADMIN, NULL_LOGGER);
 let address = '';
 
 beforeAll(async () => {

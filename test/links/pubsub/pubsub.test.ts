@@ -1,7 +1,6 @@
 /** Tests Pub/Sub between nodes over their real client ports. */
 import { afterEach, expect, test } from 'vitest';
 import { ClientServer } from '../../../src/grpc/client-server.js';
-import { LargeValueBudgets } from '../../../src/grpc/session/session-uploads.js';
 import type { Message, Subject, Subscriber } from '../../../src/links/pubsub/channels.js';
 import type { PubSub } from '../../../src/links/pubsub/pubsub.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
@@ -30,9 +29,7 @@ class FakeNode {
     this.address = address;
     const { service } = new FakeCache(refuse, topology());
     this.pubSub = newPubSub(service.topology, address);
-    this.server = new ClientServer(
-      ...([service, NO_ADMIN, new LargeValueBudgets(), NULL_LOGGER, undefined, undefined, this.pubSub] as const),
-    );
+    this.server = new ClientServer(...([service, NO_ADMIN, NULL_LOGGER, undefined, undefined, this.pubSub] as const));
     nodes.add(this);
   }
 

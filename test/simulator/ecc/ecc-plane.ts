@@ -5,6 +5,7 @@
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
 import type { CaptureReply, CaptureRequest } from '../../../src/actors/data/capture.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { Holdable } from '../../../src/actors/ecc/partition/near-holds.js';
 import type { RebuildPool } from '../../../src/actors/recovery/segment-solver.js';
@@ -140,6 +141,7 @@ export class EccSimPlane implements SimPlane {
       disk: { disk: values, rules: diskRulesOf(ecc), persist: this.persistNow },
       self,
       scheduler: thread,
+      workingMemory: new WorkingMemory({ scheduler: thread }),
       wallMs: () => clock.nowMs(),
       forwarder: new RequestSender(world, { host, thread }, prng.fork(), bondTo(deps.clusterId)),
       readGrant: leaseReader(memory),

@@ -7,6 +7,7 @@
 import { BACKUP_MUTATIONS } from './backup-mutations.mjs';
 import { JOURNAL_MUTATIONS } from './journal-mutations.mjs';
 import { LINK_MUTATIONS } from './link-mutations.mjs';
+import { MEMORY_MUTATIONS } from './memory-mutations.mjs';
 import { NEAR_MUTATIONS } from './near-mutations.mjs';
 import { RANGE_MUTATIONS } from './range-mutations.mjs';
 import { TRANSACTION_MUTATIONS } from './transaction-mutations.mjs';
@@ -560,6 +561,7 @@ export const ECC_MUTATIONS = [
     put: 'old?.run ?? (values.remains.position[1] || values.nextRun())',
   },
   ...LINK_MUTATIONS,
+  ...MEMORY_MUTATIONS,
   ...NEAR_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...RANGE_MUTATIONS,

@@ -3,10 +3,11 @@
  *
  * The arguments are the seeds, separated by commas, and the modes. A mode is one of the cluster simulator's,
  * `group` (one group under random interleavings), `leases` (only leases and maps), `near` (ecc mode with near
- * readers), `scripts` (raft mode with scripts that write nothing), `transactions` or the name of a directed scenario.
- * The last line of the output is the outcome as JSON.
+ * readers), `scripts` (raft mode with scripts that write nothing), `transactions`, `memory` (only working memory) or the name of a
+ * directed scenario. The last line of the output is the outcome as JSON.
  */
 import { isMode } from '../../../src/base/ids.js';
+import { WorkingMemorySimulation } from '../../actors/data/working-memory-simulation.js';
 import { LeaseSimulation } from '../../cluster/lease-simulation.js';
 import { playGroup } from '../../replication/group-play.js';
 import { playHeldUpAck } from '../../replication/held-up-ack.js';
@@ -47,6 +48,7 @@ async function noticed(mode: string, seed: number): Promise<string | undefined> 
     });
   }
   if (mode === 'leases') return thrown(() => new LeaseSimulation(seed, { k, m }).run(LEASES_MS));
+  if (mode === 'memory') return new WorkingMemorySimulation(seed).run().then(() => undefined, firstLineOf);
   const { verdict } = await runCluster(mode, seed);
   if (verdict.type === 'passed') return undefined;
   return verdict.type === 'violation' ? verdict.invariant : `${verdict.type}: ${verdict.details.split('\n')[0]}`;

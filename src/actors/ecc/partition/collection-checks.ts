@@ -43,6 +43,8 @@ export class CollectionChecks {
   /** Continues checking the collection that the request reads. Its only side effect is to drop damaged data. */
   of(pending: PendingRequest, request: KeyedRequest): Check {
     if (request.type !== 'get' || (request.hash?.type !== 'all' && request.hash?.type !== 'any')) return 'none';
+    // Such a read copies only a collection that is quick to check.
+    if (request.ifLarge === 'describe') return 'none';
     const { key } = request;
     const { partition, hashes, losses } = this.primary.store;
     const location = partition.find(partition.keyTag(key), key, 0, key.length);

@@ -13,6 +13,7 @@ import { KeyReserved } from '../../../store/watch/reservations.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { PIECE_SIZES } from '../../data/piece-sizes.js';
 import { waitedMsOf } from '../../data/reservation-waits.js';
+import { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, copyHorizonMs } from '../../staged/key-source.js';
 import type { PartitionServiceDeps, Serving } from '../partition/partition-deps.js';
 import { Attempt, type AttemptDeps } from './attempt.js';
@@ -31,8 +32,6 @@ const MAX_SHARED_BYTES = LIMITS.maxTransactionBytes;
 const FIRST_LOCK_TIMEOUT_MS = 1_000;
 /** Each attempt may have a message in flight to every partition, so only this many run at a time. */
 const MOST_ATTEMPTS = 16;
-/** Staged batches have slots of their own, because they take long and may hold much memory. */
-const MAX_STAGED_ATTEMPTS = 4;
 const BACKOFF_MS = 20;
 const MAX_LOCKED_BACKOFF_MS = 1_000;
 /** The failures of a message after which another attempt may succeed. */
@@ -59,7 +58,8 @@ export class Coordinator {
   private readonly resolver: Resolver;
   private readonly local: BatchReads;
   private readonly small: Lane = { freeSlots: MOST_ATTEMPTS, waitingForSlot: [] };
-  private readonly staged: Lane = { freeSlots: MAX_STAGED_ATTEMPTS, waitingForSlot: [] };
+  /** The node's working memory limits these. */
+  private readonly staged: Lane = { freeSlots: Infinity, waitingForSlot: [] };
   private readonly running = new Set<string>();
   private lastSerial = 0;
   /** The number of programs that wait for a staged batch. */
@@ -111,14 +111,19 @@ export class Coordinator {
     const { scheduler, transactions } = this.deps;
     const [first] = all;
     assert(first !== undefined, 'an attempt has a program');
-    const lane = isStaged(first.request) ? this.staged : this.small;
+    const claim = isStaged(first.request)
+      ? new ExecutionClaim(transactions.memory, first.pending, scheduler)
+      : undefined;
+    const lane = claim === undefined ? this.small : this.staged;
     let failedMs: number | undefined;
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
       if (lane.freeSlots-- <= 0) await new Promise<void>((resolve) => lane.waitingForSlot.push(resolve));
+      if (claim !== undefined) await claim.acquire();
       const batch = all.filter(({ pending }) => !pending.settled);
       const startMs = scheduler.nowMs();
-      const next = await this.attempt(first, batch, tries, copyHorizonMs(failedMs));
+      const next = await this.attempt(first, batch, tries, copyHorizonMs(failedMs), claim);
+      claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
       lane.freeSlots++;
       lane.waitingForSlot.shift()?.();
@@ -162,6 +167,7 @@ export class Coordinator {
     batch: readonly QueuedProgram[],
     tries: number,
     horizonMs: number,
+    claim: ExecutionClaim | undefined,
   ): Promise<Next> {
     const { scripts: engine, scheduler, logger, transactions } = this.deps;
     const { partition, epoch, routes, gate, metrics } = transactions;
@@ -189,7 +195,7 @@ export class Coordinator {
       isWanted,
       mayEscalate: this.deps.features().stagedBatches && !isLongScript(request),
     };
-    const attempt = isStaged(request) ? this.stagedAttempt(deps, horizonMs) : new Attempt(deps);
+    const attempt = claim === undefined ? new Attempt(deps) : this.stagedAttempt(deps, claim, horizonMs);
     let mayBeCommitted = false;
     let hasPassedGate = false;
     this.running.add(id);
@@ -234,7 +240,7 @@ export class Coordinator {
     }
   }
 
-  private stagedAttempt(deps: AttemptDeps, horizonMs: number): Attempt {
+  private stagedAttempt(deps: AttemptDeps, claim: ExecutionClaim, horizonMs: number): Attempt {
     return new StagedAttempt({
       ...deps,
       lockTimeoutMs: LIMITS.defaultRequestTimeoutMs,
@@ -242,6 +248,7 @@ export class Coordinator {
       slices: this.deps.slices,
       sizes: this.deps.pieceSizes ?? PIECE_SIZES,
       gate: this.deps.transactions.gate,
+      claim,
       horizonMs,
     });
   }

@@ -20,6 +20,7 @@ import { splitStagedProgram } from '../../../store/staged/staged-program.js';
 import { type KeySnapshot, readSnapshot } from '../../data/key-snapshots.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
 import type { Slices } from '../../runtime/slices.js';
+import type { ExecutionClaim } from '../../staged/execution-claim.js';
 import { Conflict, inSlices, type KeySource, type ReadReceiver, type StagedRead } from '../../staged/key-source.js';
 import { runStaged, type StagedOutcome, withKeyOverhead } from '../../staged/run-staged.js';
 import { Attempt, type AttemptDeps, isWritten, type Part, settleAll } from './attempt.js';
@@ -34,6 +35,7 @@ export interface StagedAttemptDeps extends AttemptDeps {
   readonly slices: Slices;
   readonly sizes: StepSizes;
   readonly gate: TransactionGate;
+  readonly claim: ExecutionClaim;
   /** See `copyHorizonMs`. */
   readonly horizonMs: number;
 }

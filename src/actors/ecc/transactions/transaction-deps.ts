@@ -6,6 +6,7 @@ import type { ScriptedTransaction } from '../../../store/scripts.js';
 import type { WriteCost } from '../../../store/write-cost.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { TransactionGate } from '../../data/transaction-gate.js';
+import type { WorkingMemory } from '../../data/working-memory.js';
 import { DerivedKeys } from './derived-keys.js';
 import { decodeResponse, type LockMode, type Response } from './messages.js';
 import { ProgramQueues } from './program-queues.js';
@@ -51,6 +52,7 @@ export interface TransactionDeps {
   readonly routes: PartitionRoutes;
   readonly gate: TransactionGate;
   readonly shared: CoordinatorState;
+  readonly memory: WorkingMemory;
   readonly metrics: Metrics;
   readonly wallMs: () => number;
 }

@@ -1,4 +1,5 @@
 /** A fixture with the service of one partition. The test controls the primary's commits and all other dependencies. */
+import { WorkingMemory } from '../../../../src/actors/data/working-memory.js';
 import { CoordinatorState, type TransactionDeps } from '../../../../src/actors/ecc/transactions/transaction-deps.js';
 import { NULL_METRICS } from '../../../../src/base/metrics.js';
 import { NEWEST_CLUSTER_VERSION } from '../../../../src/cluster/cluster-version.js';
@@ -53,6 +54,7 @@ export interface Tracked {
 export const ONLY_PARTITION: TransactionDeps = {
   partition: 0,
   epoch: 1,
+  memory: new WorkingMemory({ scheduler: new VirtualScheduler() }),
   gate: new TransactionGate(),
   shared: new CoordinatorState(),
   routes: { numberOf: () => 0, send: () => Promise.reject(new Error('there is only one partition')) },

@@ -1,0 +1,43 @@
+/** Accounts for the working memory of one staged batch over all its attempts (I68 c). */
+import type { Claim, WorkingMemory } from '../data/working-memory.js';
+import type { PendingRequest } from '../data/pending-request.js';
+import type { Scheduler } from '../runtime/scheduler.js';
+import { Conflict } from './key-source.js';
+
+/** What any attempt claims, which also limits how many run at a time. */
+const MIN_BYTES = 4 * 1024 * 1024;
+/** A program's arguments are copied into the overlay and into pieces. */
+const PROGRAM_COPIES = 2;
+
+/** Signals that an attempt must release its locks before it waits for more memory. */
+export class MemoryNeeded extends Conflict {}
+
+export class ExecutionClaim {
+  private readonly memory: WorkingMemory;
+  private readonly claim: Claim;
+  /** What the next attempt claims. */
+  private wantedBytes: number;
+
+  constructor(memory: WorkingMemory, pending: PendingRequest, scheduler: Scheduler) {
+    this.memory = memory;
+    this.claim = memory.open('execution', this);
+    this.claim.onWaiting = () => pending.onLockWait(scheduler.nowMs());
+    this.wantedBytes = Math.max(MIN_BYTES, PROGRAM_COPIES * pending.bytes);
+  }
+
+  /** Call it before an attempt, without any locks. */
+  acquire(): Promise<void> {
+    return this.memory.untilGrown(this.claim, this.wantedBytes);
+  }
+
+  /** @throws MemoryNeeded if the attempt would have to wait for this much. */
+  onUsage(bytes: number): void {
+    if (this.memory.tryGrow(this.claim, bytes)) return;
+    this.wantedBytes = Math.max(this.wantedBytes, 2 * bytes);
+    throw new MemoryNeeded();
+  }
+
+  release(): void {
+    this.memory.release(this.claim);
+  }
+}

@@ -1,0 +1,110 @@
+/** Holds the claims of one Redis connection on the node's working memory (docs/internals/working-memory.md). */
+import type { AwaitedClient, Claim, WorkingMemory } from '../../actors/data/working-memory.js';
+import { LIMITS } from '../../base/limits.js';
+
+/** The bytes of input that a connection may hold without a claim. */
+export const FREE_BYTES = 64 * 1024;
+/** Arguments are copied once, into a program, a log entry or a message. */
+const INPUT_COPIES = 2;
+/** Limits what a client can claim by announcing a length without sending the bytes. */
+const MAX_ANNOUNCED_BYTES = 4 * 1024 * 1024;
+
+export class ConnectionMemory {
+  /** The claim for the incomplete request or the open transaction. */
+  input: Claim | undefined;
+  /** The claim for the replies that the client has not read. */
+  output: Claim | undefined;
+  /** The claims of requests whose replies exist, but are not part of `output` yet. */
+  private finished: Claim[] | undefined;
+  private inputBytes = 0;
+  private readonly memory: WorkingMemory;
+  private readonly client: AwaitedClient;
+
+  constructor(memory: WorkingMemory, client: AwaitedClient) {
+    this.memory = memory;
+    this.client = client;
+  }
+
+  get hasFinished(): boolean {
+    return this.finished !== undefined;
+  }
+
+  /**
+   * Returns false if the connection must not be read until `onGranted` is called.
+   * @param missingBytes What has not arrived yet of the current argument.
+   */
+  onInput(heldBytes: number, missingBytes: number, onGranted: () => void): boolean {
+    const { memory } = this;
+    const claim = (this.input ??= memory.open('input', this));
+    this.inputBytes = INPUT_COPIES * (heldBytes + Math.min(missingBytes, MAX_ANNOUNCED_BYTES));
+    memory.awaitClient(claim, this.client);
+    if (INPUT_COPIES * heldBytes <= claim.bytes) return true;
+    // Doubling keeps a request of many arguments from queueing after every read.
+    return memory.grow(claim, Math.max(this.inputBytes, 2 * claim.bytes), onGranted);
+  }
+
+  /** Stops the client's deadline, because the node has stopped reading for another reason. */
+  onInputPaused(): void {
+    if (this.input !== undefined) this.memory.awaitClient(this.input, undefined);
+  }
+
+  /** Hands the input's claim over to the request that has arrived. */
+  takeInput(): Claim | undefined {
+    const claim = this.input;
+    if (claim === undefined) return undefined;
+    this.input = undefined;
+    this.memory.awaitClient(claim, undefined);
+    this.memory.charge(claim, Math.min(claim.bytes, this.inputBytes));
+    return claim;
+  }
+
+  releaseInput(): void {
+    if (this.input !== undefined) this.memory.release(this.input);
+    this.input = undefined;
+  }
+
+  /**
+   * Runs a request with a large reply when there is memory for that.
+   * @param mayWait False for a request that other holders may be waiting for (I68 b).
+   */
+  async forReply<Result>(
+    expectedBytes: number,
+    mayWait: boolean,
+    run: () => Promise<Result>,
+    bytesOf: (result: Result) => number = () => expectedBytes,
+  ): Promise<Result> {
+    const { memory } = this;
+    const claim = memory.open('reply', this);
+    // A command may make several such requests, and must not wait for itself.
+    this.releaseFinished();
+    if (mayWait) await memory.untilGrown(claim, expectedBytes);
+    try {
+      const result = await run();
+      memory.charge(claim, mayWait ? bytesOf(result) : 0);
+      return result;
+    } finally {
+      (this.finished ??= []).push(claim);
+    }
+  }
+
+  /** Call it after `onOutput`, so that no other request is granted the same bytes in between. */
+  releaseFinished(): void {
+    const { finished = [] } = this;
+    this.finished = undefined;
+    for (const claim of finished) this.memory.release(claim);
+  }
+
+  /** @param bytes The replies that wait for nothing but the client. */
+  onOutput(bytes: number): void {
+    const { memory, output } = this;
+    // The connection starts no request from this size on, so the claim ends once the client reads.
+    if (bytes >= LIMITS.maxRedisBacklogBytes) {
+      this.output ??= memory.open('reply', this);
+      memory.awaitClient(this.output, this.client);
+      memory.charge(this.output, bytes);
+    } else if (output !== undefined) {
+      this.output = undefined;
+      memory.release(output);
+    }
+  }
+}

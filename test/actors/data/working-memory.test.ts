@@ -1,0 +1,93 @@
+import { beforeEach, expect, test } from 'vitest';
+import { type Claim, type Stage, WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
+import { WorkingMemorySimulation } from './working-memory-simulation.js';
+
+let scheduler: VirtualScheduler;
+let memory: WorkingMemory;
+let granted: string[];
+
+beforeEach(() => {
+  scheduler = new VirtualScheduler();
+  memory = new WorkingMemory({ scheduler, limitBytes: 100 });
+  granted = [];
+});
+
+function claim(name: string, bytes: number, stage: Stage = 'input', owner: object = {}): Claim {
+  const opened = memory.open(stage, owner);
+  if (memory.grow(opened, bytes, () => granted.push(name))) granted.push(name);
+  return opened;
+}
+
+test('a request above the budget runs beside smaller ones, but not beside another like it', async () => {
+  const first = claim('first', 500);
+  claim('small', 50);
+  claim('second', 500);
+  expect([granted, memory.usedBytes, memory.waitingCount]).toEqual([['first', 'small'], 550, 1]);
+  memory.release(first);
+  await scheduler.settle();
+  expect(granted).toEqual(['first', 'small', 'second']);
+});
+
+test('the stages share the budget, and each admits one request even if it is used up', () => {
+  for (const stage of ['input', 'input', 'reply', 'reply'] as const) claim(stage, 50, stage);
+  claim('first', 10, 'execution');
+  claim('second', 10, 'execution');
+  expect(granted.slice(4)).toEqual(['first']);
+});
+
+test('small claims do not overtake a large one, and owners are served in turn', async () => {
+  const holder = claim('holder', 60);
+  const busy = {};
+  claim('large', 60);
+  for (const name of ['a1', 'a2', 'a3']) claim(name, 1, 'input', busy);
+  claim('b', 1);
+  expect(granted).toEqual(['holder']);
+  memory.release(holder);
+  await scheduler.settle();
+  expect(granted).toEqual(['holder', 'large', 'a1', 'b', 'a2', 'a3']);
+});
+
+test('a charge above the budget delays later claims until it shrinks', async () => {
+  const [one, other] = [claim('one', 10, 'reply'), claim('other', 10, 'reply')];
+  memory.charge(one, 200);
+  memory.charge(other, 200);
+  claim('later', 10, 'reply');
+  expect(granted).not.toContain('later');
+  memory.charge(other, 40);
+  await scheduler.settle();
+  expect(granted).toContain('later');
+});
+
+test('a claim that is released before its callback runs is not notified', async () => {
+  const holder = claim('holder', 60);
+  const cancelled = claim('cancelled', 60);
+  memory.release(holder);
+  memory.release(cancelled);
+  await scheduler.settle();
+  expect([granted, memory.usedBytes]).toEqual([['holder'], 0]);
+});
+
+test('the deadline of a client runs only while it keeps others waiting', async () => {
+  const holder = claim('holder', 60);
+  memory.awaitClient(holder, { address: 'client', onStalled: () => memory.release(holder) });
+  claim('unrelated', 60, 'execution');
+  claim('waits elsewhere', 60, 'execution');
+  await scheduler.advance(10 * LIMITS.stalledClientMs);
+  claim('waiter', 60);
+  await scheduler.advance(LIMITS.stalledClientMs);
+  expect(holder.bytes).toBe(60);
+  await scheduler.advance(2_000);
+  expect(granted).toEqual(['holder', 'unrelated', 'waiter']);
+});
+
+test('simulated nodes stay within their budgets and serve every request', async () => {
+  const simulations = Array.from({ length: 12 }, (_, seed) => new WorkingMemorySimulation(seed));
+  for (const simulation of simulations) await simulation.run();
+  for (const event of ['waits', 'restarts', 'dropped'] as const)
+    expect(
+      simulations.some(({ counts }) => counts[event] > 0),
+      event,
+    ).toBe(true);
+});

@@ -1,0 +1,138 @@
+/** Tests how Redis connections queue for working memory, in front of a fake cache that replies when the test tells it to. */
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { Stage, WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import type { KvReply, KvRequest } from '../../../src/store/requests.js';
+import { FakeRedisPort } from '../../support/fake-redis-port.js';
+import { type RedisSocket, request } from '../../support/redis-socket.js';
+import { waitFor } from '../../support/wait-for.js';
+
+const MIB = 1024 ** 2;
+const DONE: KvReply = { type: 'set', applied: true, version: 1, old: null };
+const valueOf = (bytes: number): KvReply => ({ type: 'get', value: Buffer.alloc(bytes, 'v'), version: 1 });
+const described = (valueBytes: number): KvReply => {
+  return { type: 'inspect', found: true, version: 1, valueBytes, ttlMs: null, expiresAtMs: null };
+};
+
+let asked: { readonly request: KvRequest; readonly answer: (reply: KvReply) => void }[];
+let port: FakeRedisPort;
+let memory: WorkingMemory;
+let client: RedisSocket;
+
+beforeEach(async () => {
+  asked = [];
+  port = await FakeRedisPort.open((wanted) => new Promise((answer) => asked.push({ request: wanted, answer })));
+  memory = port.node.service.memory;
+  client = await port.connect();
+});
+afterEach(async () => {
+  vi.useRealTimers();
+  await port.close();
+});
+
+async function answer(index: number, reply: KvReply): Promise<void> {
+  await waitFor(`request ${index} has arrived`, () => asked.length > index);
+  asked[index]?.answer(reply);
+}
+
+const untilWaiting = (count: number): Promise<void> =>
+  waitFor(`${count} requests wait`, () => memory.waitingCount === count);
+const untilFree = (): Promise<void> => waitFor('all claims have ended', () => memory.usedBytes === 0);
+
+/** Returns the function that frees the stage again. */
+function fill(stage: Stage): () => void {
+  const claims = [memory.open(stage, {}), memory.open(stage, {})];
+  for (const claim of claims) memory.charge(claim, memory.limitBytes / 2);
+  return () => claims.forEach((claim) => memory.release(claim));
+}
+
+test('large arguments wait in the socket while small requests pass, and are claimed until their reply', async () => {
+  const free = fill('input');
+  client.send(request('SET', 'large', Buffer.alloc(2 * MIB)));
+  await untilWaiting(1);
+  const other = await port.connect();
+  other.send(request('SET', 'small', 'v'));
+  await answer(0, DONE);
+  expect(await other.reply()).toBe('+OK\r\n');
+  expect(await other.ask('INFO', 'memory')).toContain('dcache_working_memory_waiting:1');
+  free();
+  await waitFor('the value has arrived', () => asked.length === 2);
+  expect(memory.usedBytes).toBeGreaterThan(2 * MIB);
+  await answer(1, DONE);
+  expect([await client.reply(), memory.usedBytes]).toEqual(['+OK\r\n', 0]);
+});
+
+test.each(['DISCARD', 'QUIT'])('the claim of an open transaction ends with %s', async (command) => {
+  await client.ask('MULTI');
+  await client.ask('SET', 'k', Buffer.alloc(MIB));
+  expect(memory.usedBytes).toBeGreaterThan(MIB);
+  await client.ask(command);
+  client.close();
+  await untilFree();
+});
+
+test('a reply behind a request that waits for memory holds none', async () => {
+  const free = fill('reply');
+  client.send(Buffer.concat([request('GET', 'first'), request('GET', 'second')]));
+  await answer(1, valueOf(2 * MIB));
+  await answer(0, described(2 * MIB));
+  await untilWaiting(1);
+  expect(memory.usedBytes).toBe(memory.limitBytes);
+  free();
+  await answer(2, valueOf(1));
+  expect(asked[2]?.request).toMatchObject({ type: 'get', ifLarge: 'claimed' });
+  expect(await client.reply()).toBe('$1\r\nv\r\n');
+  await client.reply();
+  await untilFree();
+});
+
+test('a write waits for the earlier read of its key that waits for memory', async () => {
+  const free = fill('reply');
+  client.send(Buffer.concat([request('GET', 'k'), request('SET', 'k', 'v')]));
+  await answer(0, described(2 * MIB));
+  await untilWaiting(1);
+  free();
+  await answer(1, valueOf(1));
+  await answer(2, DONE);
+  expect(asked.map((each) => each.request.type)).toEqual(['get', 'get', 'set']);
+});
+
+test('a value for a connection whose backlog is full is read again when there is memory', async () => {
+  const free = fill('reply');
+  client.send(Buffer.concat(['a', 'b', 'c'].map((key) => request('GET', key))));
+  await answer(2, valueOf(LIMITS.maxRedisBacklogBytes));
+  await answer(1, valueOf(MIB / 2));
+  await untilWaiting(1);
+  free();
+  await answer(3, valueOf(2));
+  await answer(0, valueOf(1));
+  expect([await client.reply(), await client.reply()]).toEqual(['$1\r\nv\r\n', '$2\r\nvv\r\n']);
+});
+
+test('a staged request is not sent before there is memory for its reply', async () => {
+  const free = fill('reply');
+  client.send(request('MGET', ...Array.from({ length: 3_000 }, (_, i) => `k${i}`)));
+  await untilWaiting(1);
+  expect(asked).toEqual([]);
+  free();
+  await waitFor('it is sent', () => asked.length === 1);
+});
+
+test.each([
+  ['read', 'reply'],
+  ['send', 'input'],
+] as const)('a client that does not %s while others wait is disconnected', async (_, stage) => {
+  if (stage === 'input') client.send(request('SET', 'k', Buffer.alloc(48 * MIB)).subarray(0, 40 * MIB));
+  else {
+    client.socket.pause();
+    client.send(request('GET', 'k'));
+    await answer(0, valueOf(48 * MIB));
+  }
+  await waitFor('it holds the stage', () => memory.usedBytes > 39 * MIB);
+  vi.useFakeTimers({ toFake: ['setTimeout'] });
+  const granted = memory.untilGrown(memory.open(stage, {}), memory.limitBytes);
+  vi.advanceTimersByTime(LIMITS.stagedTimeoutMs);
+  vi.useRealTimers();
+  await granted;
+  expect(memory.usedBytes).toBe(memory.limitBytes);
+});
