@@ -26,8 +26,11 @@ export interface Fields {
   get(name: string): Uint8Array | undefined;
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;
-  /** Announces fields that will be read next. It is set only where each read costs a round trip. */
-  readonly readAhead?: ((names: readonly string[]) => void) | undefined;
+  /**
+   * Announces fields that will be read next, and returns the bytes that this has read. It is set only where each read
+   * costs a round trip.
+   */
+  readonly readAhead?: ((names: readonly string[]) => number) | undefined;
 }
 
 /** The fields in which a list, sorted set or stream is stored. */

@@ -22,6 +22,7 @@ import { PAGE_FIELD, ROOT_FIELD } from '../store/hashes/bucket-tables.js';
 import type { BranchMemo, Fields } from '../store/keyspace.js';
 import { decodeBranch, encodeBranch, encodeChild, numberBytes, Page, shortestSeparator } from './page.js';
 import { RankIndex } from './rank-index.js';
+import { type RankRange, readPagesAhead } from './read-ahead.js';
 import { MOST_SEPARATOR_BYTES, type TreeForm, TreeRoot } from './tree-root.js';
 
 export interface OrderedOptions {
@@ -130,9 +131,10 @@ export class CountedBTree {
   /** Returns the elements from rank `from` up to but excluding `to`, each without its first `skippedBytes`. */
   *slice(from: number, to: number, skippedBytes = 0): Paced<Uint8Array[]> {
     const found: Uint8Array[] = [];
+    if (this.store.readAhead !== undefined) yield* this.readAhead([[from, to]]);
     for (let place = Math.max(0, from); ;) {
       const piece = new PackedStrings(skippedBytes);
-      const isComplete = this.collect(place, to, piece, true);
+      const isComplete = this.collectPiece(place, to, piece, true);
       piece.toViews(found);
       if (isComplete) return found;
       place += piece.count;
@@ -141,7 +143,21 @@ export class CountedBTree {
   }
 
   /** Appends a range of elements to `found`. Returns false if it has stopped early, because a pause is due. */
-  collect(from: number, to: number, found: PackedStrings, keeps = false): boolean {
+  collect(from: number, to: number, found: PackedStrings): boolean {
+    if (this.store.readAhead !== undefined && this.readAhead([[from, to]]).next().done !== true) return false;
+    return this.collectPiece(from, to, found, false);
+  }
+
+  /** Announces ranges of ranks that will be read. */
+  readAhead(ranges: Iterable<RankRange>): Paced<void> {
+    return readPagesAhead(this.store, this.root, this.header.height, ranges, (parent, index, level) => {
+      const number = parent.numberAt(index);
+      const isThere = this.pages?.has(number) === true || this.store.get(PAGE_FIELD + number) !== undefined;
+      return isThere ? this.child(parent, index, level) : undefined;
+    });
+  }
+
+  private collectPiece(from: number, to: number, found: PackedStrings, keeps: boolean): boolean {
     const end = Math.min(to, this.count);
     const memo = this.store.branches;
     if (memo !== undefined && !this.isOnePage) return this.collectIndexed(memo, Math.max(0, from), end, found);
@@ -155,7 +171,6 @@ export class CountedBTree {
         place += count;
         if (place === end || found.bytes >= BYTES_A_PIECE) return place === end;
         if (above === undefined || next === above.page.length) break;
-        if (next === above.index + 1) this.store.readAhead?.(leafNames(above.page, next, end - place));
         page = this.child(above.page, next, 0, keeps);
         index = 0;
       }
@@ -647,14 +662,6 @@ function rankAt(path: readonly Step[], leaf: Step): number {
   let place = leaf.index;
   for (const { page, index } of path) place += page.countBefore(index);
   return place;
-}
-
-/** Returns the fields of the leaves from `first` on that hold `count` elements. */
-function leafNames(branch: Page, first: number, count: number): string[] {
-  const names: string[] = [];
-  for (let index = first, left = count; left > 0 && index < branch.length; left -= branch.countAt(index++))
-    names.push(PAGE_FIELD + branch.numberAt(index));
-  return names;
 }
 
 /** Returns the error for a missing page. Without it, a search for the page's elements would never terminate. */

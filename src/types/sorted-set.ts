@@ -15,6 +15,7 @@ import type { Field } from '../store/hashes/fields.js';
 import type { CollectionFields, Keyspace, OpenCollection } from '../store/keyspace.js';
 import { CountedBTree, ONE_PAGE_BYTES } from './counted-btree.js';
 import type { Page } from './page.js';
+import type { RankRange } from './read-ahead.js';
 import { ROOT_NAME, TreeRoot } from './tree-root.js';
 
 export interface ScoredMember {
@@ -147,6 +148,11 @@ export class SortedSet implements OpenCollection {
     if (!this.tree.isOnePage) this.fields.readAhead?.(members().map((member) => MEMBER + toLatin1(member)));
   }
 
+  /** Works like `readAhead`, for members by rank. */
+  readRanksAhead(ranges: Iterable<RankRange>): Paced<void> {
+    return this.tree.readAhead(ranges);
+  }
+
   at(rank: number): ScoredMember | undefined {
     const element = this.tree.at(rank);
     return element && scoredIn(element);
@@ -222,6 +228,15 @@ export class SortedSet implements OpenCollection {
       this.put(scored, undefined);
       if (this.count % ITEMS_A_PIECE === 0) yield;
     }
+  }
+
+  /**
+   * Works like `fill`, for a set that replaces one which was not compact. It is not compact either, because a scan may
+   * be in progress.
+   */
+  *refill(members: readonly ScoredMember[]): Paced<void> {
+    if (this.fields.allowsCompactTrees) this.tree.convertTo('separated');
+    yield* this.fill(members);
   }
 
   /**

@@ -20,7 +20,12 @@ const PART_BYTES = LIMITS.valuePieceBytes;
 const FIELDS_PER_PAGE = 2_000;
 const MAX_NAMES = 256;
 const MAX_READ_AHEAD = 16_384;
+const READ_AHEAD_FACTOR = 4;
 const SAMPLE_FIELDS = 8;
+/** Fields are decoded and indexed one by one, so they cost this many times as much as the bytes of a string. */
+const FIELD_COST_FACTOR = 8;
+/** Branches are numbered between the leaves, so adjacent leaves may have numbers this far apart. */
+const ADJACENT_DISTANCE = 3;
 
 /** A value that is being fetched whole. */
 interface Download {
@@ -36,6 +41,8 @@ export class StagedKey extends FetchedKey {
   /** The reads that follow from replies. */
   private followUps: GetRequest[] | undefined;
   private scanPagesAhead = 0;
+  /** How far the last read-ahead in each tree of the collection has reached, by the prefix of its pages. */
+  private pagesAhead: Map<string, number> | undefined;
 
   get isWhole(): boolean {
     return this.whole !== undefined || this.download !== undefined;
@@ -50,11 +57,17 @@ export class StagedKey extends FetchedKey {
     return this.wantedReads?.has(describeRead(wholeRead(this.key, this.snapshot.of))) === true;
   }
 
+  /** The cost of fetching the whole value, in the unit of `StagedKeys.costBytes`. */
+  get wholeCostBytes(): number {
+    const { of, valueBytes } = this.snapshot;
+    return of === undefined ? valueBytes : valueBytes * FIELD_COST_FACTOR;
+  }
+
   /** Returns whether it is cheaper to fetch the whole value than to go on at this cost for each miss. */
   isWorthWhole(costBytes: number): boolean {
-    const { valueBytes, fieldCount } = this.snapshot;
+    const { fieldCount } = this.snapshot;
     if (this.wantedFields !== undefined && 4 * this.wantedFields.size >= fieldCount) return true;
-    return this.roundTrips > 0 && valueBytes <= costBytes;
+    return this.roundTrips > 0 && this.wholeCostBytes <= costBytes;
   }
 
   override answer(request: GetRequest): Uint8Array | undefined {
@@ -90,7 +103,7 @@ export class StagedKey extends FetchedKey {
       for (const read of wantedReads.values()) yield* this.rangesAfter(read, ahead);
     if (of === undefined || wantedFields === undefined || this.isWhole) return;
     const averageBytes = valueBytes / fieldCount;
-    const maxPages = of === 'hash' || of === 'set' ? 0 : Math.min(ahead, (32 * PART_BYTES) / averageBytes);
+    const maxPages = of === 'hash' || of === 'set' ? 0 : Math.min(MAX_READ_AHEAD, (32 * PART_BYTES) / averageBytes);
     const wanted = this.withNeighbours(wantedFields, maxPages);
     for (const names of groupsOf(wanted, MAX_NAMES, PART_BYTES, ({ length }) => length + averageBytes))
       yield { type: 'get', key, hash: { type: 'fields', names, of } };
@@ -163,12 +176,21 @@ export class StagedKey extends FetchedKey {
       if (page === undefined && pageTagOf(name) !== undefined) page = text;
       yield name;
     }
-    const [, prefix, digits] = /^(.*\D)(\d+)$/s.exec(page ?? '') ?? [];
-    for (let distance = 1; digits !== undefined && distance <= maxPages; distance++) {
-      for (const number of [Number(digits) - distance, Number(digits) + distance]) {
-        const text = `${prefix}${number}`;
-        if (number > 0 && !wanted.has(text) && this.fields?.has(text) !== true) yield fromLatin1(text);
-      }
-    }
+    const [, prefix = '', digits] = /^(.*\D)(\d+)$/s.exec(page ?? '') ?? [];
+    if (digits === undefined) return;
+    const around = (distance: number): string[] => pagesAround(prefix, Number(digits), distance);
+    // A descent from the root misses a page at each level, and needs no others.
+    if (!around(ADJACENT_DISTANCE).some((text) => this.fields?.has(text))) return;
+    const distance = READ_AHEAD_FACTOR * (this.pagesAhead?.get(prefix) ?? 1);
+    (this.pagesAhead ??= new Map()).set(prefix, distance);
+    for (const text of around(Math.min(distance, maxPages)))
+      if (!wanted.has(text) && this.fields?.has(text) !== true) yield fromLatin1(text);
   }
+}
+
+function pagesAround(prefix: string, center: number, distance: number): string[] {
+  const names: string[] = [];
+  for (let number = Math.max(1, center - Math.floor(distance)); number <= center + distance; number++)
+    names.push(prefix + number);
+  return names;
 }

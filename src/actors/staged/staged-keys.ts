@@ -160,7 +160,7 @@ export class StagedKeys implements ReadReceiver {
 
   private maybeAnticipate(known: StagedKey): boolean {
     const { of, valueBytes } = known.snapshot;
-    if (known.isWhole || !this.missedTypes.has(of) || valueBytes > this.costBytes) return false;
+    if (known.isWhole || !this.missedTypes.has(of) || known.wholeCostBytes > this.costBytes) return false;
     const isInPlace = valueBytes <= MAX_IN_PLACE_BYTES && this.source.isLocal(known.key);
     if (isInPlace || !this.tryWantWhole(known)) return false;
     this.incomplete.add(known);

@@ -3,6 +3,7 @@
  * outcome is replicated.
  */
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
+import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import { ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
@@ -74,17 +75,22 @@ export function* randomFields(
   const wanted = Math.abs(count);
   if (wanted * DRAW_BYTES < valueBytes && 2 * wanted < fieldCount) {
     const drawn = new Map<string | number, Field>();
-    for (let draw = 0; drawn.size < wanted && draw < wanted * MOST_DRAWS; draw++) {
-      const { value } = context.keyspace.ask({
-        type: 'get',
-        key,
-        hash: { type: 'some', at: below(context, SCAN_END), of },
-      });
-      const fields = fieldsIn(value ?? EMPTY_BYTES);
-      const field = fields[below(context, fields.length)];
-      if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
+    let unfetched: DcacheError | undefined;
+    for (let draw = 0; drawn.size < wanted && draw < wanted * (unfetched ? 1 : MOST_DRAWS); draw++) {
+      const [at, share] = [below(context, SCAN_END), context.random()];
+      try {
+        const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'some', at, of } });
+        const fields = fieldsIn(value ?? EMPTY_BYTES);
+        const field = fields[Math.floor(share * fields.length)];
+        if (field !== undefined) drawn.set(count < 0 ? draw : toLatin1(field.name), field);
+      } catch (error) {
+        // The buckets of another partition that the remaining draws miss are fetched in the same round trip.
+        if (!(error instanceof DcacheError) || error.code !== 'OVERLOADED') throw error;
+        unfetched = error;
+      }
       if (context.isPauseDue === true) yield;
     }
+    if (unfetched !== undefined) throw unfetched;
     if (drawn.size === wanted) return [...drawn.values()];
   }
   const { value } = context.keyspace.ask({ type: 'get', key, hash: { type: 'all', of } });

@@ -1,8 +1,10 @@
 /** Implements the set commands. A set is stored as a hash whose fields have no values. */
 import { ByteSlab, EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { LargeMap } from '../../base/large-map.js';
+import { LIMITS } from '../../base/limits.js';
 import { chained, filterPaced, forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { fieldBytes, FieldCursor } from '../../store/hashes/fields.js';
+import { pageIn } from '../../store/hashes/hash-answers.js';
 import type { AnswerTo, Keyspace } from '../../store/keyspace.js';
 import type { HashChange } from '../../store/requests.js';
 import {
@@ -134,27 +136,76 @@ const difference: Combine = function* ([first = new LargeMap<true>(), ...others]
 const intersection: Combine = ([first = new LargeMap<true>(), ...others]) =>
   filterPaced(first.keys(), (member) => others.every((set) => set.has(member)));
 
-/** Looks up the members of the smallest set in the others, so that a large set costs no more than a small one. */
-function* intersectByLookups(context: CommandContext, keys: readonly Buffer[]): Paced<Uint8Array[]> {
+/** Returns those of `members` whose presence in the set at `key` is as wanted. */
+function* filterByLookups(
+  context: CommandContext,
+  members: readonly Uint8Array[],
+  key: Uint8Array,
+  wanted: 0 | 1,
+): Paced<Uint8Array[]> {
+  const kept: Uint8Array[] = [];
+  for (let at = 0; at < members.length; at += ITEMS_A_PIECE) {
+    if (at > 0 || context.isPauseDue === true) yield;
+    const some = members.slice(at, at + ITEMS_A_PIECE);
+    const found = areMembers(context.keyspace, key, some);
+    kept.push(...some.filter((_, i) => found[i] === wanted));
+  }
+  return kept;
+}
+
+/** Returns about `count` distinct members from the start of a scan. */
+export function firstMembers(keyspace: Keyspace, key: Uint8Array, count: number): Uint8Array[] {
+  const { value } = keyspace.ask({ type: 'get', key, hash: { type: 'page', from: 0, limit: count, ...SET } });
+  return pageIn(value).fields.map(({ name }) => name);
+}
+
+/** Yields the growing sizes of the samples in which an intersection first looks for `limit` members. */
+export function* sampleSizes(limit: number, size: number): Generator<number, void> {
+  for (let count = 4 * limit; count <= Math.min(size / 4, LIMITS.maxScanPage); count *= 16) yield count;
+}
+
+/**
+ * Looks up the members of the smallest set in the others, so that a large set costs no more than a small one.
+ * @param limit The result may be incomplete once it has this many members.
+ */
+function* intersectByLookups(context: CommandContext, keys: readonly Buffer[], limit: number): Paced<Uint8Array[]> {
   const { keyspace } = context;
   const sizes = yield* mapRequests(context, keys, (key) => fieldCountOf(keyspace, key, 'set'));
-  const smallest = arg(keys, sizes.indexOf(sizes.reduce((a, b) => Math.min(a, b))));
-  let members = yield* readAll(keyspace, smallest);
-  for (const key of keys.filter((each) => each !== smallest)) {
-    const common: Uint8Array[] = [];
-    for (let at = 0; at < members.length; at += ITEMS_A_PIECE) {
-      if (at > 0 || context.isPauseDue === true) yield;
-      const some = members.slice(at, at + ITEMS_A_PIECE);
-      const found = areMembers(keyspace, key, some);
-      common.push(...some.filter((_, i) => found[i] === 1));
-    }
-    members = common;
+  const size = sizes.reduce((a, b) => Math.min(a, b));
+  const smallest = arg(keys, sizes.indexOf(size));
+  function* commonAmong(candidates: Uint8Array[]): Paced<Uint8Array[]> {
+    let members = candidates;
+    for (const key of keys) if (key !== smallest) members = yield* filterByLookups(context, members, key, 1);
+    return members;
   }
+  for (const count of sampleSizes(limit, size)) {
+    const common = yield* commonAmong(firstMembers(keyspace, smallest, count));
+    if (common.length >= limit) return common;
+  }
+  return yield* commonAmong(yield* readAll(keyspace, smallest));
+}
+
+/** Reads only the sets that are not larger than the first one, and looks up the remaining members in the others. */
+function* subtractByLookups(context: CommandContext, keys: readonly Buffer[]): Paced<Uint8Array[]> {
+  const sizes = yield* mapRequests(context, keys, (key) => fieldCountOf(context.keyspace, key, 'set'));
+  const isLarger = (_: Buffer, i: number): boolean => (sizes[i] ?? 0) > (sizes[0] ?? 0);
+  const smaller = keys.filter((key, i) => !isLarger(key, i));
+  let members = yield* combineWhole(context, smaller, difference);
+  for (const key of keys.filter(isLarger)) members = yield* filterByLookups(context, members, key, 0);
   return members;
 }
 
-function* combined(context: CommandContext, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
-  if (combine === intersection && context.canBeStaged === true) return yield* intersectByLookups(context, keys);
+function combined(
+  context: CommandContext,
+  keys: readonly Buffer[],
+  combine: Combine,
+  limit = Infinity,
+): Paced<Uint8Array[]> {
+  if (combine === union || context.canBeStaged !== true) return combineWhole(context, keys, combine);
+  return combine === intersection ? intersectByLookups(context, keys, limit) : subtractByLookups(context, keys);
+}
+
+function* combineWhole(context: CommandContext, keys: readonly Buffer[], combine: Combine): Paced<Uint8Array[]> {
   const { keyspace } = context;
   const sets: LargeMap<true>[] = [];
   for (const key of keys) {
@@ -187,13 +238,13 @@ function* intersectionCount(context: CommandContext, args: readonly Buffer[]): P
   const count = integerFrom(1, arg(args, 0), 'numkeys should be greater than 0');
   if (count > args.length - 1) throw new CommandError("ERR Number of keys can't be greater than number of args");
   const options = args.slice(1 + count);
-  let limit = 0;
+  let limit = Infinity;
   if (options.length > 0) {
     if (options.length !== 2 || word(options, 0) !== 'limit') throw syntaxError();
-    limit = integerFrom(0, arg(options, 1), "LIMIT can't be negative");
+    limit = integerFrom(0, arg(options, 1), "LIMIT can't be negative") || Infinity;
   }
-  const { length: found } = yield* combined(context, args.slice(1, 1 + count), intersection);
-  return limit === 0 ? found : Math.min(found, limit);
+  const { length: found } = yield* combined(context, args.slice(1, 1 + count), intersection, limit);
+  return Math.min(found, limit);
 }
 
 const ROWS: readonly CommandRow[] = [

@@ -67,18 +67,28 @@ function optionsIn(args: readonly Buffer[]): Options {
   return options;
 }
 
-/** Returns the elements in their stored order. A set is sorted by bytes, as Redis does for scripts and STORE. */
-function* elementsOf(keyspace: Keyspace, key: Uint8Array): Paced<readonly Uint8Array[]> {
+/** Returns a range of the elements in their stored order. A set is sorted by bytes, as Redis does for scripts and STORE. */
+function* elementsOf(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  { from, count, isDescending }: Pick<Options, 'from' | 'count' | 'isDescending'>,
+): Paced<readonly Uint8Array[]> {
   const { found, of } = keyspace.ask({ type: 'inspect', key });
   if (!found) return [];
-  if (of === 'set') return yield* sortPaced(yield* readAll(keyspace, key), (a, b) => Buffer.compare(a, b));
-  if (of === 'list') {
+  const ranksAmong = (length: number): [number, number] =>
+    isDescending ? [Math.max(0, length - from - count), Math.max(0, length - from)] : [from, from + count];
+  let elements: Uint8Array[];
+  if (of === 'set') {
+    const all = yield* sortPaced(yield* readAll(keyspace, key), (a, b) => Buffer.compare(a, b));
+    elements = all.slice(...ranksAmong(all.length));
+  } else if (of === 'list') {
     const list = List.open(keyspace, key);
-    return yield* list.slice(0, list.length);
-  }
-  if (of !== 'zset') throw wrongType();
-  const set = SortedSet.open(keyspace, key);
-  return yield* mapPaced(yield* set.slice(0, set.count), ({ member }) => member);
+    elements = yield* list.slice(...ranksAmong(list.length));
+  } else if (of === 'zset') {
+    const set = SortedSet.open(keyspace, key);
+    elements = yield* set.members(...ranksAmong(set.count));
+  } else throw wrongType();
+  return isDescending ? elements.reverse() : elements;
 }
 
 /**
@@ -123,23 +133,23 @@ function compare(a: Weighed, b: Weighed, isAlpha: boolean): number {
 }
 
 function* sortedElements(keyspace: Keyspace, source: Uint8Array, options: Options): Paced<readonly Uint8Array[]> {
-  const elements = yield* elementsOf(keyspace, source);
-  const { by, isDescending, isAlpha } = options;
-  // Weights that do not differ: the order stays, or is turned round.
-  if (by !== undefined && !by.includes(STAR)) return isDescending ? [...elements].reverse() : elements;
+  const { by, from, count, isDescending, isAlpha } = options;
+  // Such a pattern gives all elements the same weight.
+  if (by !== undefined && !by.includes(STAR)) return yield* elementsOf(keyspace, source, options);
+  const elements = yield* elementsOf(keyspace, source, { from: 0, count: Infinity, isDescending: false });
   const weighed: Weighed[] = [];
   for (const element of elements)
     if (weighed.push(weigh(keyspace, source, element, options)) % ITEMS_A_PIECE === 0) yield;
   const sorted = yield* sortPaced(weighed, (a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
-  return yield* mapPaced(sorted, ({ element }) => element);
+  return yield* mapPaced(sorted.slice(from, from + count), ({ element }) => element);
 }
 
 function* sort(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { keyspace } = context;
   const source = arg(args, 0);
   const options = optionsIn(args.slice(1));
-  const { from, count, gets, target } = options;
-  const some = (yield* sortedElements(keyspace, source, options)).slice(from, from + count);
+  const { gets, target } = options;
+  const some = yield* sortedElements(keyspace, source, options);
   const found: (Uint8Array | null)[] = [];
   let seen = 0;
   for (const element of some) {

@@ -2,6 +2,7 @@
  * Implements the commands that combine several sorted sets into one. Plain sets may be inputs too, with a score of 1
  * for each member.
  */
+import { assert } from '../../base/assert.js';
 import { ByteSlab, toLatin1 } from '../../base/bytes.js';
 import { groupsOf } from '../../base/groups.js';
 import { LargeMap } from '../../base/large-map.js';
@@ -28,7 +29,7 @@ import { type CommandContext, mapRequests } from '../exec/handler.js';
 import { parseDouble } from '../resp/doubles.js';
 import type { Reply } from '../resp/replies.js';
 import { fieldValues } from './field-reads.js';
-import { readAll } from './set-commands.js';
+import { firstMembers, readAll, sampleSizes } from './set-commands.js';
 import { membersReply, store } from './sorted-set-range-commands.js';
 
 const SLAB = new ByteSlab();
@@ -79,13 +80,14 @@ const difference: Combine = function* ([first = new LargeMap<number>(), ...other
   return left;
 };
 
-function* membersOf(keyspace: Keyspace, key: Buffer): Paced<ScoredMember[]> {
+/** @param count The number of members that suffices. */
+function* membersOf(keyspace: Keyspace, key: Buffer, count: number): Paced<ScoredMember[]> {
   const { found, of } = keyspace.ask({ type: 'inspect', key });
   if (!found) return [];
-  if (of === 'set') return yield* mapPaced(yield* readAll(keyspace, key), (member) => ({ member, score: 1 }));
-  if (of !== 'zset') throw wrongType();
-  const set = SortedSet.open(keyspace, key);
-  return yield* set.slice(0, set.count);
+  if (of === 'zset') return yield* SortedSet.open(keyspace, key).slice(0, count);
+  if (of !== 'set') throw wrongType();
+  const members = count === Infinity ? yield* readAll(keyspace, key) : firstMembers(keyspace, key, count);
+  return yield* mapPaced(members, (member) => ({ member, score: 1 }));
 }
 
 interface Question {
@@ -131,9 +133,9 @@ function weightOf(bytes: Buffer): number {
   return weight;
 }
 
-function* weightedScores(keyspace: Keyspace, key: Buffer, weight = 1): Paced<Scores> {
+function* weightedScores(keyspace: Keyspace, key: Buffer, weight = 1, count = Infinity): Paced<Scores> {
   const scores = new LargeMap<number>();
-  yield* forEachPaced(yield* membersOf(keyspace, key), ({ member, score }) =>
+  yield* forEachPaced(yield* membersOf(keyspace, key, count), ({ member, score }) =>
     scores.set(toLatin1(member), weight * score),
   );
   return scores;
@@ -144,48 +146,99 @@ function* combineWhole(
   combine: Combine,
   { keys, weights, aggregate }: Sources,
 ): Paced<Scores> {
+  const { keyspace } = context;
+  // The sources of other partitions are then fetched together.
+  for (const key of context.canBeStaged === true ? keys : []) {
+    if (keyspace.ask({ type: 'inspect', key }).of === 'zset')
+      yield* SortedSet.open(keyspace, key).readRanksAhead([[0, Infinity]]);
+    if (context.isPauseDue === true) yield;
+  }
   const sources: Scores[] = [];
   for (const [i, key] of keys.entries()) {
-    sources.push(yield* weightedScores(context.keyspace, key, weights[i]));
+    sources.push(yield* weightedScores(keyspace, key, weights[i]));
     if (context.isPauseDue === true) yield;
   }
   return yield* combine(sources, aggregate);
 }
 
-/** Looks up the members of the smallest source in the others, so that a large source costs no more than a small one. */
-function* intersectByLookups(context: CommandContext, { keys, weights, aggregate }: Sources): Paced<Scores> {
+interface Source {
+  readonly key: Buffer;
+  readonly weight: number;
+  readonly isSet: boolean;
+  readonly size: number;
+}
+
+function describeSources(context: CommandContext, { keys, weights }: Sources): Paced<Source[]> {
   const { keyspace } = context;
-  const sources = yield* mapRequests(context, keys.entries(), ([i, key]) => {
+  return mapRequests(context, keys.entries(), ([i, key]) => {
     const { of, fieldCount = 0 } = keyspace.ask({ type: 'inspect', key });
     const isSet = of === 'set';
     return { key, weight: weights[i] ?? 1, isSet, size: isSet ? fieldCount : SortedSet.open(keyspace, key).count };
   });
-  let common = new LargeMap<number>();
-  for (const [i, { key, weight, isSet }] of sources.sort((a, b) => a.size - b.size).entries()) {
-    const before = common;
-    common = new LargeMap<number>();
-    if (i === 0)
-      yield* forEachPaced(yield* weightedScores(keyspace, key, weight), ([member, score]) =>
-        common.set(member, orZero(score)),
-      );
-    for (const group of groupsOf(before, ITEMS_A_PIECE, Infinity, () => 0)) {
-      const members = group.map(([member]) => SLAB.fromLatin1(member));
-      const scores = isSet
-        ? fieldValues(keyspace, key, members, 'set').map((found) => (found === null ? undefined : 1))
-        : readScores(members, (names) => fieldValues(keyspace, key, names, 'zset'));
-      for (const [at, [member, total]] of group.entries()) {
-        const score = scores[at];
-        if (score !== undefined) common.set(member, aggregate(total, weight * score));
-      }
-      if (context.isPauseDue === true) yield;
+}
+
+/** @param merge Returns a member's new score, or undefined to drop it. `score` is undefined if the source lacks it. */
+function* mergeByLookups(
+  context: CommandContext,
+  totals: Scores,
+  { key, isSet }: Source,
+  merge: (total: number, score: number | undefined) => number | undefined,
+): Paced<Scores> {
+  const { keyspace } = context;
+  const merged = new LargeMap<number>();
+  for (const group of groupsOf(totals, ITEMS_A_PIECE, Infinity, () => 0)) {
+    const members = group.map(([member]) => SLAB.fromLatin1(member));
+    const scores = isSet
+      ? fieldValues(keyspace, key, members, 'set').map((found) => (found === null ? undefined : 1))
+      : readScores(members, (names) => fieldValues(keyspace, key, names, 'zset'));
+    for (const [at, [member, total]] of group.entries()) {
+      const score = merge(total, scores[at]);
+      if (score !== undefined) merged.set(member, score);
     }
+    if (context.isPauseDue === true) yield;
+  }
+  return merged;
+}
+
+/**
+ * Looks up the members of the smallest source in the others, so that a large source costs no more than a small one.
+ * @param limit The result may be incomplete once it has this many members.
+ */
+function* intersectByLookups(context: CommandContext, sources: Sources, limit: number): Paced<Scores> {
+  const [smallest, ...others] = (yield* describeSources(context, sources)).sort((a, b) => a.size - b.size);
+  assert(smallest !== undefined, 'a command has a source');
+  let common = new LargeMap<number>();
+  for (const count of [...sampleSizes(limit, smallest.size), Infinity]) {
+    const candidates = yield* weightedScores(context.keyspace, smallest.key, smallest.weight, count);
+    common = yield* union([candidates], sources.aggregate);
+    for (const other of others) {
+      common = yield* mergeByLookups(context, common, other, (total, score) =>
+        score === undefined ? undefined : sources.aggregate(total, other.weight * score),
+      );
+    }
+    if (common.size >= limit) break;
   }
   return common;
 }
 
+/** Reads only the sources that are not larger than the first one, and looks up the remaining members in the others. */
+function* subtractByLookups(context: CommandContext, sources: Sources): Paced<Scores> {
+  const all = yield* describeSources(context, sources);
+  const isLarger = ({ size }: Source): boolean => size > (all[0]?.size ?? 0);
+  const keys = all.filter((source) => !isLarger(source)).map(({ key }) => key);
+  let left = yield* combineWhole(context, difference, { ...sources, keys });
+  for (const other of all.filter(isLarger))
+    left = yield* mergeByLookups(context, left, other, (total, score) => (score === undefined ? total : undefined));
+  return left;
+}
+
+function scoresOf(context: CommandContext, combine: Combine, sources: Sources, limit = Infinity): Paced<Scores> {
+  if (combine === union || context.canBeStaged !== true) return combineWhole(context, combine, sources);
+  return combine === intersection ? intersectByLookups(context, sources, limit) : subtractByLookups(context, sources);
+}
+
 function* combined(context: CommandContext, combine: Combine, sources: Sources): Paced<ScoredMember[]> {
-  const looksUp = combine === intersection && context.canBeStaged === true;
-  const scores = yield* looksUp ? intersectByLookups(context, sources) : combineWhole(context, combine, sources);
+  const scores = yield* scoresOf(context, combine, sources);
   return yield* sortPaced(
     yield* mapPaced(scores, ([member, score]) => ({ member: SLAB.fromLatin1(member), score })),
     inOrder,
@@ -210,10 +263,10 @@ function* intersectionCount(context: CommandContext, args: readonly Buffer[]): P
   if (count > args.length - 1) throw syntaxError();
   const options = args.slice(1 + count);
   if (options.length > 0 && (options.length !== 2 || word(options, 0) !== 'limit')) throw syntaxError();
-  const limit = options.length === 0 ? 0 : integerFrom(0, arg(options, 1), "LIMIT can't be negative");
+  const limit = (options.length > 0 && integerFrom(0, arg(options, 1), "LIMIT can't be negative")) || Infinity;
   const keys = args.slice(1, 1 + count);
-  const { length } = yield* combined(context, intersection, { keys, weights: [], aggregate: Math.max });
-  return limit === 0 ? length : Math.min(length, limit);
+  const { size } = yield* scoresOf(context, intersection, { keys, weights: [], aggregate: Math.max }, limit);
+  return Math.min(size, limit);
 }
 
 const OPTIONS = '[WEIGHTS weight [weight ...]] [AGGREGATE SUM | MIN | MAX]';

@@ -1,4 +1,5 @@
 /** Implements the sorted-set commands for single members and for the members at either end. */
+import { groupsOf } from '../../base/groups.js';
 import { LargeMap } from '../../base/large-map.js';
 import { forEachPaced, ITEMS_A_PIECE, mapPaced, type Paced } from '../../base/paced.js';
 import { nameOf } from '../../store/databases.js';
@@ -214,8 +215,8 @@ function* random(context: CommandContext, args: readonly Buffer[]): Paced<Reply>
   const set = SortedSet.open(context.keyspace, arg(args, 0));
   if (query === undefined) return set.at(below(context, set.count))?.member ?? null;
   const { count, withValues } = query;
-  const found =
-    count < 0 ? yield* withRepeats(context, set, -count) : yield* membersAt(set, places(context, set.count, count));
+  const ranks = count < 0 ? repeatingPlaces(context, set.count, -count) : places(context, set.count, count);
+  const found = yield* membersAt(set, ranks, count < 0 ? maxRandomBytes(context) : Infinity);
   return withValues ? yield* scoredReply(found) : found.map(({ member }) => member);
 }
 
@@ -230,29 +231,26 @@ function* places(context: CommandContext, of: number, count: number): Iterable<n
   }
 }
 
-function* membersAt(set: SortedSet, chosen: Iterable<number>): Paced<ScoredMember[]> {
-  const members: ScoredMember[] = [];
-  yield* forEachPaced(chosen, (place) => {
-    const found = set.at(place);
-    if (found !== undefined) members.push(found);
-  });
-  return members;
+function* repeatingPlaces(context: CommandContext, of: number, count: number): Iterable<number> {
+  for (let left = of === 0 ? 0 : count; left > 0; left--) yield below(context, of);
 }
 
 /** The overhead of a member in a reply, in addition to its own bytes. */
 const REPLY_BYTES = 32;
 
-function* withRepeats(context: CommandContext, set: SortedSet, count: number): Paced<ScoredMember[]> {
+function* membersAt(set: SortedSet, chosen: Iterable<number>, maxBytes: number): Paced<ScoredMember[]> {
   const members: ScoredMember[] = [];
   let bytes = 0;
-  while (members.length < count && set.count > 0) {
-    const one = set.at(below(context, set.count));
-    if (one === undefined) break;
-    if (members.push(one) % ITEMS_A_PIECE === 0) yield;
-    bytes += one.member.length + REPLY_BYTES;
-    if (bytes > maxRandomBytes(context)) {
-      throw new CommandError(`ERR the members exceed ${maxRandomBytes(context)} bytes; request fewer`);
+  for (const ranks of groupsOf(chosen, ITEMS_A_PIECE, Infinity, () => 0)) {
+    yield* set.readRanksAhead(ranks.map((rank) => [rank, rank + 1]));
+    for (const rank of ranks) {
+      const found = set.at(rank);
+      if (found === undefined) continue;
+      members.push(found);
+      bytes += found.member.length + REPLY_BYTES;
+      if (bytes > maxBytes) throw new CommandError(`ERR the members exceed ${maxBytes} bytes; request fewer`);
     }
+    if (ranks.length === ITEMS_A_PIECE) yield;
   }
   return members;
 }

@@ -1,10 +1,11 @@
 /** Removes sorted-set ranges of any size. A range too large for one step is removed in several. */
 import { DcacheError } from '../../base/errors.js';
-import { announce } from '../../base/paced.js';
+import { announce, type Paced } from '../../base/paced.js';
 import { ALWAYS } from '../../store/requests.js';
+import type { RankRange } from '../../types/read-ahead.js';
 import { SortedSet } from '../../types/sorted-set.js';
 import { arg, type Command, type CommandRow, integer } from '../exec/command.js';
-import { type Handler, notifyRemoval } from '../exec/handler.js';
+import { type CommandContext, type Handler, notifyRemoval } from '../exec/handler.js';
 import { A_STEP, type Removal, removingCommand } from '../fallback/index.js';
 import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 
@@ -12,6 +13,26 @@ import { type RangeKind, rangeOf, sizeOf } from './sorted-set-ranges.js';
 const MAX_UNSTAGED_MEMBERS = 10_000;
 /** The cost of a member in items. Each member has a field in its own bucket, whereas list elements share a page. */
 const ITEMS_A_MEMBER = 25;
+
+/**
+ * What stays is written before the rest is freed, so it must fit the reserve of a full store. The steps to which a
+ * command falls back there never rebuild. A set that has more members than a step is not compact.
+ */
+function isWorthRebuilding({ canBeStaged }: CommandContext, removed: number, left: number): boolean {
+  return canBeStaged === true && removed > A_STEP && left <= A_STEP;
+}
+
+/** Replaces the set with its members outside a range. The old one is freed lazily, without reading its members. */
+function* keepOnlyOutside({ keyspace }: CommandContext, set: SortedSet, [from, to]: RankRange): Paced<void> {
+  const { key, count } = set;
+  const kept = (yield* set.slice(0, from)).concat(yield* set.slice(to, count));
+  const { expiresAtMs } = keyspace.ask({ type: 'inspect', key });
+  keyspace.ask({ type: 'delete', key, condition: ALWAYS });
+  const rebuilt = SortedSet.open(keyspace, key);
+  yield* rebuilt.refill(kept);
+  rebuilt.save();
+  if (expiresAtMs !== null) keyspace.ask({ type: 'expire', key, lifetime: { type: 'until', atMs: expiresAtMs } });
+}
 
 const removing = (name: string, kind: RangeKind): Handler =>
   function* (context, args) {
@@ -23,6 +44,7 @@ const removing = (name: string, kind: RangeKind): Handler =>
     const left = set.count - size;
     // Deleting the key reads no member.
     if (left === 0) context.keyspace.ask({ type: 'delete', key: set.key, condition: ALWAYS });
+    else if (isWorthRebuilding(context, size, left)) yield* keepOnlyOutside(context, set, ranks);
     else if (size > MAX_UNSTAGED_MEMBERS && context.isStaged !== true && REMOVALS[kind].isRepeatable?.(args) !== false)
       throw new DcacheError('VALUE_TOO_LARGE', `${size} members are too many to remove atomically`);
     else {

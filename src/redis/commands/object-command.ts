@@ -76,6 +76,8 @@ function* collectionEncodingOf(
       return members.length > 0 && areIntegers ? 'intset' : 'hashtable';
     }
     case 'zset': {
+      // A member accounts for at most its own field, a leaf and a branch. This avoids reading a large set.
+      if (fieldCount > 3 * MOST_LISTED_MEMBERS + 1) return 'skiplist';
       const set = SortedSet.open(context.keyspace, key);
       if (set.count > MOST_LISTED_MEMBERS) return 'skiplist';
       const members = yield* set.slice(0, set.count);

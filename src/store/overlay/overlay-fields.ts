@@ -111,10 +111,11 @@ export class OverlayFields implements ChangedFields {
       this.read(names.filter((name) => !this.known.has(toLatin1(name))));
   }
 
-  /** Works like `readAhead`, for names in Latin-1. */
-  readTextsAhead(texts: readonly string[]): void {
-    if (texts.length > 1 && this.stored !== undefined && this.stored.reader === undefined)
-      this.read(texts.filter((text) => !this.known.has(text)).map((text) => SLAB.fromLatin1(text)));
+  /** Works like `readAhead`, for names in Latin-1. Returns the size of the values. */
+  readTextsAhead(texts: readonly string[]): number {
+    if (texts.length <= 1 || this.stored === undefined || this.stored.reader !== undefined) return 0;
+    const fields = this.read(texts.filter((text) => !this.known.has(text)).map((text) => SLAB.fromLatin1(text)));
+    return fields.reduce((bytes, { value }) => bytes + (value?.length ?? 0), 0);
   }
 
   /** Answers a field query as the store would (hashes/hash-answers.ts). */

@@ -72,3 +72,38 @@ test('what is too large for one step is refused, and a large sorted set is still
   expect(store.line('zremrangebyrank z 0 -1')).toBe(':4000');
   expect(store.line('exists z')).toBe(':0');
 });
+
+const numbered = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, i) => `m${from + i}`);
+const scored = (from: number, to: number): string[] => numbered(from, to).flatMap((name) => [name.slice(1), name]);
+
+test('removing nearly all members keeps the others, the TTL and a scan that is in progress', () => {
+  const store = new CommandsOnAStore();
+  store.run(['zadd', 'z', ...scored(0, 1000)]);
+  store.line('expire z 500');
+  const seen: string[] = [];
+  const scan = (cursor: string): string => {
+    const reply = store.line(`zscan z ${cursor} count 300`);
+    seen.push(...(reply.match(/m\d+/g) ?? []));
+    return reply.split(' ')[2] ?? '0';
+  };
+  let cursor = scan(scan('0'));
+  expect(store.line('zremrangebyscore z 10 989')).toBe(':980');
+  while (cursor !== '0') cursor = scan(cursor);
+  const kept = [...numbered(0, 10), ...numbered(990, 1000)];
+  expect(seen).toEqual(expect.arrayContaining(kept));
+  expect(store.line('zrange z 0 -1').match(/m\d+/g)).toEqual(kept);
+  expect(['ttl z', 'zscore z m990', 'zscore z m10'].map((text) => store.line(text))).toEqual([':500', '$3 990', '$-1']);
+});
+
+test.each(['sadd', 'zadd'])('a limited intersection is exact, whether or not a sample suffices (%s)', (add) => {
+  const store = new CommandsOnAStore();
+  const elements = add === 'sadd' ? numbered : scored;
+  store.run([add, 'a', ...elements(0, 1000)]);
+  store.run([add, 'b', ...elements(993, 2000)]);
+  for (const count of add === 'sadd' ? ['sintercard', 'zintercard'] : ['zintercard']) {
+    const replies = ['a a limit 5', 'a b limit 5', 'a b limit 9', 'a b limit 0'].map((rest) =>
+      store.line(`${count} 2 ${rest}`),
+    );
+    expect(replies).toEqual([':5', ':5', ':7', ':7']);
+  }
+});
