@@ -71,7 +71,8 @@ export const CLUSTER_VERSIONS = [
     release: '0.5.0',
     switchesOn:
       'staged batches, which make large commands, transactions and scripts atomic; ' +
-      'degraded reads of single records; recovery from the copies of removed nodes; min-replicas-to-write; pause-expiry',
+      'degraded reads of single records; recovery from the copies of removed nodes; min-replicas-to-write; pause-expiry; ' +
+      'appends that do not rewrite a large string',
   },
 ] as const satisfies readonly ClusterVersion[];
 

@@ -105,6 +105,8 @@ export const FEATURE_VERSIONS = {
   digests: 10,
   /** Every node follows `pause-expiry`, and batches may carry it (store/log/expiry-pause.ts). */
   expiryPause: 10,
+  /** An append to a large string is a patch (store/segments/patches.ts). */
+  patchedAppends: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURE_VERSIONS;

@@ -13,7 +13,7 @@ import { Extents } from './segments/extents.js';
 import { decodeHeadValue } from './segments/fragments.js';
 import type { Location } from './segments/layout.js';
 import type { PartitionStore } from './segments/partition-store.js';
-import { isPatch } from './segments/patches.js';
+import { patchOf } from './segments/patches.js';
 import { RECORD_FRAGMENT, RECORD_HASH_HEAD, RECORD_HEAD, recordBytes, RecordView } from './segments/record.js';
 import { namesOf } from './commands/change-hash.js';
 import { SIGNPOST } from './hashes/bucket-records.js';
@@ -69,7 +69,7 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
   const { key } = request;
   const range = rangeOf(request);
   if (range === undefined || !partition.checksBytes || neededFor(partition, key, false).size > 0) return undefined;
-  if (request.type === 'overwrite' && !isPatch(store, request)) return undefined;
+  if (request.type !== 'get' && patchOf(store, request) === undefined) return undefined;
   if (store.lookUp(key, store.clockMs) !== 'hit' || partition.found.kind !== RECORD_HEAD) return undefined;
   const head = new RecordView();
   partition.readAt(entry.location, head);
@@ -92,6 +92,7 @@ function neededForRange(store: SegmentStore, request: KeyRequest, timeMs: () => 
 /** Returns the only bytes of a string that a request reads, or undefined if it may read all. */
 function rangeOf(request: KeyRequest): ByteRange | undefined {
   if (request.type === 'get') return request.range;
+  if (request.type === 'append') return { first: -1, last: -1 };
   if (request.type === 'overwrite') return { first: request.offset, last: request.offset + request.value.length };
   return undefined;
 }

@@ -127,7 +127,8 @@ export class SegmentKvStore implements KvStore {
   }
 
   get memoryRules(): MemoryRules {
-    const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords, hasLargeElements } = this.segments.cap;
+    const { maxBytes, policy, keepsLarge, knowsCollections, hasSmallRecords, hasLargeElements, patchesAppends } =
+      this.segments.cap;
     return {
       maxBytes,
       policy,
@@ -135,6 +136,7 @@ export class SegmentKvStore implements KvStore {
       ...(knowsCollections ? { knowsCollections } : {}),
       ...(hasSmallRecords ? { hasSmallRecords } : {}),
       ...(hasLargeElements ? { hasLargeElements } : {}),
+      ...(patchesAppends ? { patchesAppends } : {}),
     };
   }
 
@@ -143,6 +145,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.cap.knowsCollections ||= rules.knowsCollections === true;
     this.segments.cap.hasSmallRecords ||= rules.hasSmallRecords === true;
     this.segments.cap.hasLargeElements ||= rules.hasLargeElements === true;
+    this.segments.cap.patchesAppends ||= rules.patchesAppends === true;
   }
 
   applyReadMarks(marks: readonly number[]): void {
@@ -298,6 +301,7 @@ export class SegmentKvStore implements KvStore {
     this.segments.cap.knowsCollections = before.cap.knowsCollections;
     this.segments.cap.hasSmallRecords = before.cap.hasSmallRecords;
     this.segments.cap.hasLargeElements = before.cap.hasLargeElements;
+    this.segments.cap.patchesAppends = before.cap.patchesAppends;
     this.segments.tick(before.clockMs, 0);
     this.clockOffsetMs = before.clockOffsetMs;
     this.expiryPause = before.expiryPause;

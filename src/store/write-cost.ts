@@ -8,7 +8,7 @@ import { keyCommandOf } from './commands/key-commands.js';
 import { costOfPatches } from './commands/patch-cost.js';
 import { growthBytes, valueSteps, withoutLastDeletes } from './commands/transaction.js';
 import { HEAD_VALUE_BYTES } from './segments/fragments.js';
-import { isPatch } from './segments/patches.js';
+import { patchOf } from './segments/patches.js';
 import { RECORD_HEAD, RECORD_VALUE, recordBytes } from './segments/record.js';
 import { segmentCharge } from './segments/segment.js';
 import { prepareChange } from './commands/change-hash.js';
@@ -54,7 +54,7 @@ export function costOfWrite(store: SegmentStore, request: KeyWrite, nowMs: numbe
   const command = keyCommandOf(request);
   if (command.writes === 'nothing') return FREE;
   if (request.type === 'change-hash') return costOfChange(store, request);
-  if (request.type === 'overwrite' && isPatch(store, request)) return costOfTransaction(store, [request], nowMs);
+  if (patchOf(store, request) !== undefined) return costOfTransaction(store, [request], nowMs);
   const isThere = store.lookUp(request.key, nowMs) === 'hit';
   const oldBytes = isThere ? store.entry.valueBytes : 0;
   if (command.writes === 'lifetime') return isThere ? costOfLifetime(store, request.key, oldBytes) : FREE;

@@ -40,7 +40,13 @@ export class StagedStore {
   constructor(rules: MemoryRules = NO_CAP) {
     this.engine.clusterVersion = () => NEWEST_CLUSTER_VERSION;
     this.store.onFounded('staged');
-    this.store.setMemoryRules({ ...rules, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+    this.store.setMemoryRules({
+      ...rules,
+      knowsCollections: true,
+      hasSmallRecords: true,
+      hasLargeElements: true,
+      patchesAppends: true,
+    });
     this.store.advanceTime(START_MS);
   }
 

@@ -104,6 +104,7 @@ export class LogUpkeep {
       ...(features.collections && { knowsCollections: true }),
       ...(features.smallRecords && { hasSmallRecords: true }),
       ...(features.largeElements && { hasLargeElements: true }),
+      ...(features.patchedAppends && { patchesAppends: true }),
     };
   }
 }

@@ -377,8 +377,7 @@ function fieldsHandled(overlay: TransactionOverlay, request: KeyRequest, reply: 
 function handledBytes(overlay: TransactionOverlay, request: KeyRequest, reply: KeyReply): number {
   if (request.type === 'change-hash')
     return (request.change.type === 'set' && request.change.distinctBytes) || requestBytes(request);
-  if (reply.type === 'append') return reply.valueBytes;
-  if (request.type === 'overwrite' && reply.type === 'overwrite')
+  if ((request.type === 'append' || request.type === 'overwrite') && reply.type === request.type)
     return overlay.costOfRange(request.key, request.value.length, true);
   if (request.type !== 'get' || reply.type !== 'get') return 0;
   if (request.range === undefined) return reply.value?.length ?? 0;

@@ -17,11 +17,14 @@ export const append = {
   isOfVersion2: () => false,
   writtenBytes: ({ value }, before) => before + value.length,
   answeredBytes: () => 0,
-  decide(keys, { key, value: addition }) {
+  decide(keys, request) {
+    const { key, value: addition } = request;
     const before = keys.findString(key);
     const valueBytes = (before === undefined ? 0 : keys.segments.entry.valueBytes) + addition.length;
     const refusal = lengthRefusal(valueBytes);
     if (refusal !== undefined) return refusal;
+    const patched = keys.tryPatch(request);
+    if (patched !== undefined) return patched;
     const value = concatBytes([before === undefined ? EMPTY_BYTES : keys.segments.entry.value(), addition]);
     return { type: 'append', valueBytes, version: keys.put(key, value, before?.expiresAtMs ?? Infinity) };
   },

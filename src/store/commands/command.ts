@@ -118,8 +118,8 @@ export interface ValueKeys {
    * @param isPacked Whether the value is already compressed, as in a set request.
    */
   put(key: Uint8Array, value: Uint8Array, expiresAtMs: number, isPacked?: boolean): number;
-  /** Overwrites a part of a string without rewriting the rest. Returns undefined, without effect, if it cannot. */
-  tryPatch(request: RequestOf<'overwrite'>): WriteReply | undefined;
+  /** Writes a part of a string without rewriting the rest. Returns undefined, without effect, if it cannot. */
+  tryPatch(request: RequestOf<'append' | 'overwrite'>): WriteReply | undefined;
   /** Like `put`, for a value that has been written in fragments. */
   putRun(run: FragmentRun, expiresAtMs: number): number;
 }

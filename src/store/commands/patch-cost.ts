@@ -7,7 +7,7 @@ import { LIMITS } from '../../base/limits.js';
 import { type KeyRequest, rejected, type Rejection } from '../requests.js';
 import { Extents, pageBytesAt, pageBytesOf, pagesBetween } from '../segments/extents.js';
 import { HEAD_VALUE_BYTES } from '../segments/fragments.js';
-import { HEAD_BYTES_A_FRAGMENT, isPatch } from '../segments/patches.js';
+import { HEAD_BYTES_A_FRAGMENT, patchOf } from '../segments/patches.js';
 import { RECORD_HEAD, recordBytes } from '../segments/record.js';
 import type { SegmentStore } from '../segments/segment-store.js';
 
@@ -24,7 +24,7 @@ export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest
   const cost: PatchCost = { others: requests, bytes: 0, records: 0, growth: 0 };
   let byKey: Map<string, KeyRequest[]> | undefined;
   for (const request of requests)
-    if (request.type === 'overwrite' && isPatch(store, request)) (byKey ??= new Map()).set(toLatin1(request.key), []);
+    if (patchOf(store, request) !== undefined) (byKey ??= new Map()).set(toLatin1(request.key), []);
   if (byKey === undefined) return cost;
   for (const request of requests) byKey.get(toLatin1(request.key))?.push(request);
   const covered = new Set<KeyRequest>();
@@ -32,8 +32,11 @@ export function costOfPatches(store: SegmentStore, requests: readonly KeyRequest
     // A value may be replaced first. Any other request needs the string's length, and so the usual accounting.
     const start = ofKey.findIndex(({ type }) => type !== 'set' && type !== 'delete');
     const patches = ofKey.slice(start);
-    if (!patches.every(isPartial)) continue;
-    addCost(store, ofKey.slice(0, start), patches, cost);
+    // The offset of an append is known only if nothing else changes the string.
+    const only = ofKey.length === 1 && ofKey[0] !== undefined ? patchOf(store, ofKey[0]) : undefined;
+    if (only !== undefined) addCost(store, [], [{ ...only, type: 'overwrite' }], cost);
+    else if (patches.every(isPartial)) addCost(store, ofKey.slice(0, start), patches, cost);
+    else continue;
     for (const request of patches) covered.add(request);
   }
   return { ...cost, others: requests.filter((request) => !covered.has(request)) };

@@ -6,7 +6,7 @@
  *   offset  := clockOffsetMs(varint) from format 5 on; earlier formats have none, and mean 0
  *   awaited := count(varint) key(length, bytes)* from format 6 on
  *   pause   := pausedSinceMs(varint) in format 7
- *   rules   := 0(1 byte) | (1 | 2 | 3 | 4)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
+ *   rules   := 0(1 byte) | (1 | 2 | 3 | 4 | 5)(1 byte) maxBytes(varint, 0: no limit) policy(1 byte)
  *   write   := kind(1 byte) fields
  *
  * `timeMs` is the proposing leader's clock, from which TTLs count (docs/internals/raft.md). An empty batch only
@@ -50,6 +50,8 @@ const KNOWS_COLLECTIONS = 2;
 const SMALL_RECORDS = 3;
 /** The marker of rules that also have `hasLargeElements`, from cluster version 9 on. */
 const LARGE_ELEMENTS = 4;
+/** The marker of rules that also have `patchesAppends`, from cluster version 10 on. */
+const PATCHED_APPENDS = 5;
 
 export interface WriteBatch {
   readonly timeMs: number;
@@ -234,7 +236,8 @@ function encodeRules(writer: ByteWriter, rules: MemoryRules | undefined): void {
     .uint8(rules.keepsLarge === true ? LRU_KEEPS_LARGE : POLICY[rules.policy]);
 }
 
-function markerOf({ knowsCollections, hasSmallRecords, hasLargeElements }: MemoryRules): number {
+function markerOf({ knowsCollections, hasSmallRecords, hasLargeElements, patchesAppends }: MemoryRules): number {
+  if (patchesAppends === true) return PATCHED_APPENDS;
   if (hasLargeElements === true) return LARGE_ELEMENTS;
   return hasSmallRecords === true ? SMALL_RECORDS : knowsCollections === true ? KNOWS_COLLECTIONS : 1;
 }
@@ -242,8 +245,10 @@ function markerOf({ knowsCollections, hasSmallRecords, hasLargeElements }: Memor
 function decodeRules(reader: ByteReader): MemoryRules | undefined {
   const form = reader.uint8();
   if (form === 0) return undefined;
-  if (form === LARGE_ELEMENTS)
-    return { ...decodeCap(reader), knowsCollections: true, hasSmallRecords: true, hasLargeElements: true };
+  if (form === LARGE_ELEMENTS || form === PATCHED_APPENDS) {
+    const formats = { knowsCollections: true, hasSmallRecords: true, hasLargeElements: true } as const;
+    return { ...decodeCap(reader), ...formats, ...(form === PATCHED_APPENDS && { patchesAppends: true }) };
+  }
   if (form === SMALL_RECORDS) return { ...decodeCap(reader), knowsCollections: true, hasSmallRecords: true };
   return form === KNOWS_COLLECTIONS ? { ...decodeCap(reader), knowsCollections: true } : decodeCap(reader);
 }

@@ -8,7 +8,7 @@ import { concatBytes, EMPTY_BYTES } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Paced } from '../../base/paced.js';
-import type { ValueKeys } from '../commands/command.js';
+import type { RequestOf, ValueKeys } from '../commands/command.js';
 import { partOf } from '../commands/get.js';
 import type { Present } from '../commands/write-options.js';
 import { nameOf } from '../databases.js';
@@ -26,9 +26,12 @@ import {
   wrongTypeError,
 } from '../requests.js';
 import { STANDARD_LAYOUT } from '../segments/layout.js';
-import { longestPatchedKey, type Patch } from '../segments/patches.js';
+import { longestPatchedKey } from '../segments/patches.js';
 import { OverlayFields } from './overlay-fields.js';
 import { CHUNK_BYTES, PatchedString } from './patched-string.js';
+
+/** A string of this size costs about as much to fetch as another round trip. */
+const REMOTE_WHOLE_BYTES = 64 * 1024;
 
 /** Reads the current state of a stored key. */
 export type ReadKey = (request: Extract<KeyRequest, { readonly type: 'get' | 'inspect' }>) => ReadReply;
@@ -219,22 +222,30 @@ export class OverlayKey implements ValueKeys {
     }
     if (typeof content !== 'number' || valueBytes <= this.wholeReadBytes || end - from > LIMITS.maxTransactionBytes)
       return this.value().subarray(from, end);
-    return this.patched?.string.read(from, end) ?? this.ask({ type: 'get', key: this.seen.key, range }) ?? EMPTY_BYTES;
+    if (this.patched !== undefined) return this.patched.string.read(from, end);
+    const chunk = from - (from % CHUNK_BYTES);
+    // Nearby reads and a patch then need no further round trip.
+    if (this.overlay.remote !== undefined && from < end && end <= chunk + CHUNK_BYTES)
+      return this.readStored(chunk, Math.min(chunk + CHUNK_BYTES, valueBytes)).subarray(from - chunk, end - chunk);
+    return this.ask({ type: 'get', key: this.seen.key, range }) ?? EMPTY_BYTES;
   }
 
   /** A string up to this size is read whole, because it is one record or because each read is a round trip. */
   get wholeReadBytes(): number {
-    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : LIMITS.maxTransactionBytes;
+    return this.overlay.remote === undefined ? STANDARD_LAYOUT.fragmentAboveBytes : REMOTE_WHOLE_BYTES;
   }
 
   get isPatched(): boolean {
     return this.patched !== undefined;
   }
 
-  tryPatch({ key, offset, value }: Patch): WriteReply | undefined {
+  tryPatch(request: RequestOf<'append' | 'overwrite'>): WriteReply | undefined {
     const { remote, allowsLargeElements, allowsLongStrings } = this.overlay;
+    const { type, key, value } = request;
+    if (type === 'append' && !this.isWorthPatching(value)) return undefined;
+    const offset = type === 'append' ? this.valueBytes : request.offset;
     const valueBytes = Math.max(this.valueBytes, offset + value.length);
-    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : LIMITS.maxTransactionBytes)) return undefined;
+    if (valueBytes <= (remote === undefined ? CHUNK_BYTES : REMOTE_WHOLE_BYTES)) return undefined;
     if (!allowsLargeElements || key.length > longestPatchedKey(STANDARD_LAYOUT)) return undefined;
     if (valueBytes > LIMITS.maxValueBytes && !allowsLongStrings) return undefined;
     checkKey(key);
@@ -249,7 +260,13 @@ export class OverlayKey implements ValueKeys {
     this.patched = patched;
     this.content = valueBytes;
     this.isReplaced = true;
-    return { type: 'overwrite', valueBytes, version: this.seen.version };
+    return { type, valueBytes, version: this.seen.version };
+  }
+
+  /** Returns whether an append is small, and would otherwise have to read a large string. */
+  private isWorthPatching({ length }: Uint8Array): boolean {
+    const { content } = this;
+    return typeof content === 'number' && content > this.wholeReadBytes && length > 0 && length < this.wholeReadBytes;
   }
 
   private asPatchedString(): PatchedString {

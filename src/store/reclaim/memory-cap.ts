@@ -61,6 +61,11 @@ export interface MemoryRules {
    * cluster version 9 on, requires `hasSmallRecords`, and stays in force once set.
    */
   readonly hasLargeElements?: true;
+  /**
+   * An append to a large string is a patch (segments/patches.ts). It applies from cluster version 10 on, requires
+   * `hasLargeElements`, and stays in force once set.
+   */
+  readonly patchesAppends?: true;
 }
 
 /** The share of `liveLimitBytes` up to which a store has headroom. */
@@ -75,7 +80,8 @@ export function sameRules(a: MemoryRules, b: MemoryRules): boolean {
     a.keepsLarge === b.keepsLarge &&
     a.knowsCollections === b.knowsCollections &&
     a.hasSmallRecords === b.hasSmallRecords &&
-    a.hasLargeElements === b.hasLargeElements
+    a.hasLargeElements === b.hasLargeElements &&
+    a.patchesAppends === b.patchesAppends
   );
 }
 
@@ -111,6 +117,8 @@ export class MemoryCap {
   hasSmallRecords = false;
   /** See `MemoryRules.hasLargeElements`. */
   hasLargeElements = false;
+  /** See `MemoryRules.patchesAppends`. */
+  patchesAppends = false;
   /**
    * True in ecc mode, where one replica decides for all. In raft mode each replica decides, and must agree with earlier
    * releases. `share` sets it.

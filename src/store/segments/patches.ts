@@ -6,6 +6,7 @@
 import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import type { KvRequest } from '../requests.js';
 import { Extents, pageBytesAt, pageBytesOf } from './extents.js';
 import { decodeHeadValue, hasExtents } from './fragments.js';
 import type { SegmentLayout } from './layout.js';
@@ -16,6 +17,8 @@ export interface Patch {
   readonly key: Uint8Array;
   readonly offset: number;
   readonly value: Uint8Array;
+  /** Whether `offset` is the length of the string, and so becomes 0 if that is evicted. */
+  readonly isAppend?: true;
 }
 
 /** The most that a fragment adds to a head: two extents when it is divided, and one for the growth after that. */
@@ -27,7 +30,7 @@ export function longestPatchedKey(layout: SegmentLayout): number {
 }
 
 /** Returns whether an overwrite is executed as a patch. It looks up the key. */
-export function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
+function isPatch(store: SegmentStore, { key, offset, value }: Patch): boolean {
   const { found, table } = store.partition;
   if (!store.cap.hasLargeElements || key.length > longestPatchedKey(table.layout)) return false;
   if (value.length === 0 || value.length > Math.min(LIMITS.largeValueBytes, 4 * table.layout.largestBytes))
@@ -35,6 +38,16 @@ export function isPatch(store: SegmentStore, { key, offset, value }: Patch): boo
   if (store.lookUp(key, store.clockMs) !== 'hit') return offset > table.layout.fragmentAboveBytes;
   if (found.kind !== RECORD_HEAD) return !store.entry.isHash && offset + value.length > table.layout.fragmentAboveBytes;
   return hasExtents(found) || decodeHeadValue(found).count * HEAD_BYTES_A_FRAGMENT <= table.layout.largestBytes / 4;
+}
+
+/** Returns the patch as which a request is executed, or undefined if it is not one. It looks up the key. */
+export function patchOf(store: SegmentStore, request: KvRequest): Patch | undefined {
+  if (request.type === 'overwrite') return isPatch(store, request) ? request : undefined;
+  if (request.type !== 'append' || !store.cap.patchesAppends) return undefined;
+  const { key, value } = request;
+  if (store.lookUp(key, store.clockMs) !== 'hit' || store.partition.found.kind !== RECORD_HEAD) return undefined;
+  const patch = { key, offset: store.entry.valueBytes, value, isAppend: true } as const;
+  return isPatch(store, patch) ? patch : undefined;
 }
 
 interface PatchPlan {
@@ -84,11 +97,12 @@ function versionOf(store: SegmentStore, key: Uint8Array): number | undefined {
   return store.lookUp(key, store.clockMs) === 'hit' ? store.entry.version : undefined;
 }
 
-function planPatch(store: SegmentStore, { key, offset, value }: Patch): PatchPlan {
+function planPatch(store: SegmentStore, { key, offset: wanted, value, isAppend }: Patch): PatchPlan {
   const { partition, entry } = store;
   const { found, table } = partition;
-  const end = offset + value.length;
   const basis = versionOf(store, key);
+  const offset = isAppend === true && basis === undefined ? 0 : wanted;
+  const end = offset + value.length;
   const expiresAtMs = basis === undefined ? 0 : entry.expiresAtMs;
   let replacedBytes = basis === undefined ? 0 : found.sizeBytes;
   const run = basis !== undefined && found.kind === RECORD_HEAD ? decodeHeadValue(found).version : undefined;

@@ -16,6 +16,8 @@ const NEXT_LIST = -(2 ** 32);
 const SMALL_RECORDS = NEXT_LIST - 1;
 /** Takes the place of that number in a store that also has `hasLargeElements`. */
 const LARGE_ELEMENTS = NEXT_LIST - 2;
+/** Takes its place in a store that also has `patchesAppends`. */
+const PATCHED_APPENDS = NEXT_LIST - 3;
 
 /** Returns the decision state. The policy is encoded as its index in POLICIES. */
 export function decisionStateOf(store: SegmentStore): readonly number[] {
@@ -36,8 +38,13 @@ export function decisionStateOf(store: SegmentStore): readonly number[] {
     ...(store.cap.knowsCollections
       ? [NEXT_LIST, ...store.values.remains.position, NEXT_LIST, ...store.evictor.lasting.position]
       : []),
-    ...(store.cap.hasSmallRecords ? [store.cap.hasLargeElements ? LARGE_ELEMENTS : SMALL_RECORDS] : []),
+    ...(store.cap.hasSmallRecords ? [formatMarkerOf(store)] : []),
   ];
+}
+
+function formatMarkerOf({ cap }: SegmentStore): number {
+  if (cap.patchesAppends) return PATCHED_APPENDS;
+  return cap.hasLargeElements ? LARGE_ELEMENTS : SMALL_RECORDS;
 }
 
 /** Restores the result of `decisionStateOf` into a new store. */
@@ -51,7 +58,8 @@ export function restoreDecisionState(store: SegmentStore, state: readonly number
   const [remains, lasting] = [state.indexOf(NEXT_LIST), state.lastIndexOf(NEXT_LIST)];
   store.values.restore(expiringBytes, largeValues, keyCount, state.slice(21, remains < 0 ? undefined : remains));
   store.cap.knowsCollections = remains >= 0;
-  store.cap.hasLargeElements = state.at(-1) === LARGE_ELEMENTS;
+  store.cap.patchesAppends = state.at(-1) === PATCHED_APPENDS;
+  store.cap.hasLargeElements = store.cap.patchesAppends || state.at(-1) === LARGE_ELEMENTS;
   store.cap.hasSmallRecords = store.cap.hasLargeElements || state.at(-1) === SMALL_RECORDS;
   if (remains >= 0) {
     store.values.remains.restore(state.slice(remains + 1, lasting));

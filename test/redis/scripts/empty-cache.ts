@@ -84,7 +84,13 @@ export class EmptyCache {
 
   constructor(bounds?: Bounds, watch = new KeyWatch()) {
     this.store = new SegmentKvStore({ news: new KeyEventBuffer(watch) });
-    this.store.setMemoryRules({ ...NO_CAP, knowsCollections: true, hasSmallRecords: true, hasLargeElements: true });
+    this.store.setMemoryRules({
+      ...NO_CAP,
+      knowsCollections: true,
+      hasSmallRecords: true,
+      hasLargeElements: true,
+      patchesAppends: true,
+    });
     this.engine =
       bounds === undefined
         ? new NodeScripts(NULL_LOGGER, watch).engine

@@ -10,6 +10,7 @@ import { recordsNeeded } from '../../../src/store/records-needed.js';
 import { offsetOf, segmentOf, STANDARD_LAYOUT } from '../../../src/store/segments/layout.js';
 import type { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import type { SegmentStoreOptions } from '../../../src/store/segments/store-options.js';
+import { decisionStateOf, restoreDecisionState } from '../../../src/store/snapshot/decision-state.js';
 import { bytes, Mirror, patterned, smallStore } from '../store-fixture.js';
 
 const MIB = 2 ** 20;
@@ -73,6 +74,47 @@ test('before cluster version 9 the whole string is rewritten', () => {
   store.cap.hasLargeElements = false;
   keys.write(patch(MIB));
   expect(store.recentBytes).toBeGreaterThan(MIB);
+});
+
+test('an append rewrites the whole string before cluster version 10, and then one page', () => {
+  const [store, keys] = setUp();
+  keys.put(key, new Uint8Array(MIB), Infinity);
+  const written = [false, true, true].map((patchesAppends) => {
+    store.cap.patchesAppends = patchesAppends;
+    store.recentBytes = 0;
+    expect(keys.write({ type: 'append', key, value: bytes('x') }).type).toBe('append');
+    return store.recentBytes;
+  });
+  expect(written[0]).toBeGreaterThan(MIB);
+  expect(written[2]).toBeLessThan(5 * 1024);
+  expect(bytesEqual(read(keys, rangeOf(MIB - 1, -1)), bytes('\0xxx'))).toBe(true);
+});
+
+test('patched appends stay in force across a snapshot', () => {
+  const [[store], [restored]] = [setUp(), setUp()];
+  store.cap.hasSmallRecords = store.cap.patchesAppends = true;
+  restoreDecisionState(restored, decisionStateOf(store));
+  expect(restored.cap).toMatchObject({ hasSmallRecords: true, hasLargeElements: true, patchesAppends: true });
+});
+
+test('appends stay within their cost, and start anew when their string is evicted', () => {
+  const [store, keys] = setUp({ maxBytes: 200_000, policy: 'lru' });
+  store.cap.patchesAppends = true;
+  let model: Uint8Array = EMPTY_BYTES;
+  let evictions = 0;
+  for (let step = 0; step < 600; step++) {
+    const request = { type: 'append', key, value: patterned(900 + step, step) } as const;
+    const cost = costOfPatches(store, [request]);
+    const written = store.recentBytes;
+    const reply = keys.write(request);
+    if (reply.type !== 'append') continue;
+    const isEvicted = model.length > 0 && reply.valueBytes === request.value.length;
+    if (isEvicted) evictions++;
+    else if (cost.others.length === 0) expect(store.recentBytes - written).toBeLessThanOrEqual(cost.bytes);
+    model = isEvicted ? request.value : overwritten(model, model.length, request.value);
+    expect(bytesEqual(read(keys), model)).toBe(true);
+  }
+  expect(evictions).toBeGreaterThan(0);
 });
 
 test('a transaction that would divide too many fragments is refused without effect', () => {

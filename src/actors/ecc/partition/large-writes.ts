@@ -13,7 +13,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { PartitionClock } from '../../../store/log/log-clock.js';
 import type { ValueWrite } from '../../../store/log/logged-writes.js';
 import type { KeyWrite, KvRequest, PinnedValue, WriteReply } from '../../../store/requests.js';
-import { isPatch } from '../../../store/segments/patches.js';
+import { patchOf } from '../../../store/segments/patches.js';
 import type { FragmentRun } from '../../../store/segments/values.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import type { PieceSizes } from '../../data/piece-sizes.js';
@@ -109,7 +109,7 @@ export class LargeWrites {
     const known = this.sets.get(pending);
     if (known !== undefined) return known;
     const { store } = this.deps.primary;
-    if (request.type === 'overwrite' && isPatch(store, request)) return undefined;
+    if (patchOf(store, request) !== undefined) return undefined;
     const isLarge = store.lookUp(request.key, nowMs) === 'hit' && !store.entry.isHash;
     if (!isLarge || store.entry.valueBytes <= this.deps.sizes.largeValueBytes) return undefined;
     const { valueBytes, version } = store.entry;

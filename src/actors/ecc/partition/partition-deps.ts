@@ -102,9 +102,10 @@ export interface Serving {
 /** Lets the partition's store write the formats that all members support by now. */
 export function adoptFormats(deps: PartitionServiceDeps): void {
   const { cap } = deps.primary.store;
-  if (cap.hasLargeElements) return;
-  const { collections, smallRecords, largeElements } = deps.features();
+  if (cap.patchesAppends) return;
+  const { collections, smallRecords, largeElements, patchedAppends } = deps.features();
   cap.knowsCollections ||= collections;
   cap.hasSmallRecords ||= smallRecords;
-  cap.hasLargeElements = largeElements;
+  cap.hasLargeElements ||= largeElements;
+  cap.patchesAppends = patchedAppends;
 }

@@ -1,6 +1,7 @@
 /** Tests partial updates of a large value, which are written in pieces as a set of the whole value. */
 import { beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/base/limits.js';
+import { FEATURE_VERSIONS } from '../../../../src/compat/features.js';
 import type { KeyRequest, KvRequest } from '../../../../src/store/requests.js';
 import { bytes, GET, ServedPartition, set, type Tracked } from './served-partition.js';
 
@@ -12,6 +13,8 @@ let served: ServedPartition;
 
 beforeEach(async () => {
   served = new ServedPartition();
+  // Later versions patch the value, unless its key or the change is very long.
+  served.clusterVersion = FEATURE_VERSIONS.patchedAppends - 1;
   await written(served.execute(set(LARGE)));
 });
 

@@ -63,6 +63,7 @@ export const ONLY_PARTITION: TransactionDeps = {
 };
 
 export class ServedPartition {
+  clusterVersion = NEWEST_CLUSTER_VERSION;
   readonly packer = new ValuePacker();
   readonly primary = new FakePartition(this.packer);
   readonly decisions: Decisions;
@@ -127,7 +128,7 @@ export class ServedPartition {
       lease,
       scheduler,
       slices: new Slices(scheduler),
-      features: () => featuresOf(NEWEST_CLUSTER_VERSION),
+      features: () => featuresOf(this.clusterVersion),
       deletesKeysAtomically: () => this.deletesKeysAtomically,
       clock: { timeMs: () => this.wallMs, maybeLogTime: () => false },
       largestWriteBytes: () => 10_000_000,
