@@ -24,6 +24,7 @@ const MEDIUM = [
   'grpc/session-large',
   'net/every-link',
   'redis-clients/clients',
+  'redis/complexity/complexity',
   'redis/dump/encoded-value',
   'redis/exec/staged-request',
   'redis/exec/write-order',

@@ -1,0 +1,83 @@
+/** Compares the work of each command at two sizes with the complexity that Redis documents. */
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { COMMANDS } from '../../../src/redis/commands/command-table.js';
+import { LINEAR, LINEAR_ACROSS_PARTITIONS, LINEAR_UNLIKE_REDIS, SUBLINEAR, WITHOUT_CASE } from './cases.js';
+import { CaseRunner, type Route, routesOf } from './case-runner.js';
+import { CountedCluster, type Work } from './counted-cluster.js';
+
+const [SMALL, LARGE] = [200, 20_000];
+/** A tree grows from one or two levels to four, and each is a round trip that reads a few pages ahead. */
+const MAX_SUBLINEAR_GROWTH = 8;
+const MAX_LINEAR_GROWTH = (4 * LARGE) / SMALL;
+/** Less work than this counts as this much, because a small value takes only a few records. */
+const FLOOR: Work = { records: 25, loggedBytes: 5_000, sentBytes: 3_000 };
+const MEASURES = ['records', 'loggedBytes', 'sentBytes'] as const;
+/** The first patch of a fragment also divides it into pages. */
+const MAX_TRIES = 3;
+
+let cluster: CountedCluster;
+let runner: CaseRunner;
+
+beforeAll(async () => {
+  cluster = await CountedCluster.start();
+  runner = new CaseRunner(cluster);
+});
+afterAll(() => cluster.stop());
+
+/** Describes the measures that grow by more than `factor` in each try. */
+async function excessOf(text: string, route: Route, factor: number): Promise<readonly string[]> {
+  const small = await runner.count(text, route, SMALL);
+  let excess: readonly string[] = [];
+  for (let tries = 0; tries === 0 || (tries < MAX_TRIES && excess.length > 0); tries++) {
+    const large = await runner.count(text, route, LARGE);
+    excess = MEASURES.filter((name) => large[name] > factor * Math.max(small[name], FLOOR[name])).map(
+      (name) => `${route}: ${name} grow from ${small[name]} to ${large[name]}`,
+    );
+  }
+  return excess;
+}
+
+async function expectGrowth(text: string, factor: number, routes = routesOf(text)): Promise<void> {
+  const excess: string[] = [];
+  for (const route of routes) excess.push(...(await excessOf(text, route, factor)));
+  expect(excess).toEqual([]);
+}
+
+const namesIn = (cases: readonly string[]): readonly string[] => [
+  ...new Set(cases.flatMap((text) => text.split('; ').map((command) => command.split(' ')[0] ?? ''))),
+];
+
+test('every command has a case, or a reason to have none', () => {
+  const tried = namesIn([...SUBLINEAR, ...LINEAR, ...LINEAR_ACROSS_PARTITIONS, ...LINEAR_UNLIKE_REDIS]);
+  const excused = Object.values(WITHOUT_CASE).flatMap((names) => names.split(/\s+/));
+  expect([...tried, ...excused].sort()).toEqual([...COMMANDS.keys()].sort());
+});
+
+test('the command reference lists exactly the exceptions', () => {
+  const page = readFileSync(new URL('../../../docs/reference/redis-commands.md', import.meta.url), 'utf8');
+  const section = page.split('\n## ').find((each) => each.startsWith('Complexity')) ?? '';
+  const rows = [...section.matchAll(/^\| (`.*?) \|/gm)].map(([, cell = '']) => cell.toLowerCase().match(/\w+/g));
+  expect(rows).toEqual([namesIn(LINEAR_ACROSS_PARTITIONS), namesIn(LINEAR_UNLIKE_REDIS)]);
+});
+
+describe('the work hardly depends on the size', () => {
+  test.each(SUBLINEAR)('%s', (text) => expectGrowth(text, MAX_SUBLINEAR_GROWTH));
+  test.each(LINEAR_ACROSS_PARTITIONS)('%s, within a partition', (text) =>
+    expectGrowth(text, MAX_SUBLINEAR_GROWTH, ['within']),
+  );
+});
+
+describe('the work grows at most with the size', () => {
+  test.each(LINEAR)('%s', (text) => expectGrowth(text, MAX_LINEAR_GROWTH));
+});
+
+describe('an exception is needed, and linear', () => {
+  test.each([
+    ...LINEAR_ACROSS_PARTITIONS.map((text) => [text, 'across'] as const),
+    ...LINEAR_UNLIKE_REDIS.map((text) => [text, 'within'] as const),
+  ])('%s, %s', async (text, route) => {
+    expect(await excessOf(text, route, MAX_SUBLINEAR_GROWTH)).not.toEqual([]);
+    await expectGrowth(text, MAX_LINEAR_GROWTH, [route]);
+  });
+});
