@@ -4,13 +4,13 @@
  * and any other read fails its command. One run thus finds many reads, which are fetched together. The run is valid only if
  * all its guesses turn out right.
  */
-import { toLatin1 } from '../../base/bytes.js';
+import { fromLatin1, toLatin1 } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LargeMap } from '../../base/large-map.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Collection } from '../../store/collection.js';
 import { partOf } from '../../store/commands/get.js';
-import { pageTagOf } from '../../store/hashes/bucket-tables.js';
+import { PAGE_FIELD, pageTagOf } from '../../store/hashes/bucket-tables.js';
 import { type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { encodeNamedFields, namedFieldsIn } from '../../store/hashes/hash-answers.js';
 import type { ReadKey } from '../../store/overlay/overlay-key.js';
@@ -33,6 +33,8 @@ const FIRST_WHOLE_BYTES = 4 * 1024;
 const MOST_WHOLE_BYTES = LIMITS.maxTransactionBytes;
 /** A range of a larger collection takes three round trips and runs for each branch, so a long one counts as too large. */
 const MOST_ROUND_TRIPS = 128;
+/** Pages are fetched unasked only if they are this small on average. */
+const SMALL_PAGE_BYTES = 1024;
 
 /** Its maps are created on demand, because most keys are small strings that need none. */
 export class FetchedKey {
@@ -81,7 +83,8 @@ export class FetchedKey {
     return reply;
   }
 
-  takeReads(): readonly GetRequest[] {
+  /** @param programs The number of programs that share the attempt. */
+  takeReads(programs: number): readonly GetRequest[] {
     const { key, wantedFields, wantedReads } = this;
     const { of, valueBytes } = this.snapshot;
     const reads = [...(wantedReads?.values() ?? [])];
@@ -89,6 +92,7 @@ export class FetchedKey {
     if (of !== undefined && wantedFields !== undefined && !reads.some(isWholeRead)) {
       const isSmall = valueBytes <= Math.min(MOST_WHOLE_BYTES, FIRST_WHOLE_BYTES * 2 ** this.roundTrips++);
       const names = Array.from(wantedFields, ([, name]) => name);
+      if (programs > 1 && !isSmall) names.push(...this.pagesNear(wantedFields, programs).map(fromLatin1));
       reads.push(isSmall ? wholeRead(key, of) : { type: 'get', key, hash: { type: 'fields', names, of } });
     }
     this.wantedFields = undefined;
@@ -108,6 +112,20 @@ export class FetchedKey {
     else (this.replies ??= new Map()).set(describeRead(request), value);
     if (hash?.type === 'all' || hash?.type === 'some') this.addFields(fieldsIn(value));
     return false;
+  }
+
+  /**
+   * The programs of a shared attempt consume a list or stream page by page, and each missing page costs a run of them
+   * all. Pages are numbered as they are created, so a wanted page is stored if a known one has a higher number.
+   */
+  private pagesNear(wanted: LargeMap<Uint8Array>, distance: number): readonly string[] {
+    const { of, valueBytes, fieldCount } = this.snapshot;
+    if ((of !== 'list' && of !== 'stream') || valueBytes > fieldCount * SMALL_PAGE_BYTES) return [];
+    let last = 0;
+    for (const [text, field] of this.fields ?? []) if (field !== undefined) last = Math.max(last, pageNumberOf(text));
+    const missed = Array.from(wanted, ([text]) => pageNumberOf(text)).find((number) => number > 0 && number < last);
+    if (missed === undefined) return [];
+    return pagesAround(PAGE_FIELD, missed, distance).filter((text) => !wanted.has(text) && !this.fields?.has(text));
   }
 
   private valuesOf(names: readonly Uint8Array[]): Uint8Array | undefined {
@@ -136,6 +154,19 @@ export class FetchedKey {
 function mayBeMissing(of: Collection | undefined, name: Uint8Array, text: string): boolean {
   if (of === 'hash' || of === 'set' || pageTagOf(name) !== undefined) return true;
   return of === 'zset' ? isMemberField(name) : text === GROUPS_FIELD;
+}
+
+/** Returns 0 unless the field is a page of the collection's main tree. */
+function pageNumberOf(text: string): number {
+  return (text.startsWith(PAGE_FIELD) && Number(text.slice(PAGE_FIELD.length))) || 0;
+}
+
+/** Returns the names of the pages up to `distance` before and after one, nearest first. */
+export function pagesAround(prefix: string, number: number, distance: number): string[] {
+  const names: string[] = [];
+  for (let step = 1; step <= distance; step++)
+    for (const each of [number - step, number + step]) if (each > 0) names.push(`${prefix}${each}`);
+  return names;
 }
 
 export const describeRead = ({ hash, range }: GetRequest): string => JSON.stringify(hash ?? range ?? null);
@@ -185,9 +216,9 @@ export class FetchedKeys {
   }
 
   /** Returns an inspect for each new key, and the gets that have missed. All must be answered before the next run. */
-  takeReads(): readonly KeyRequest[] {
+  takeReads(programs: number): readonly KeyRequest[] {
     const reads = this.wantedKeys.map((key): KeyRequest => ({ type: 'inspect', key }));
-    for (const known of this.incomplete) for (const read of known.takeReads()) reads.push(read);
+    for (const known of this.incomplete) for (const read of known.takeReads(programs)) reads.push(read);
     this.wantedKeys = [];
     this.incomplete.clear();
     return reads;

@@ -98,7 +98,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
     for (const request of requests) for (const { key } of request.requests) keys.want(key);
     const declaredCount = keys.size;
     for (const request of requests) for (const key of deps.derivedKeys.predict(request)) keys.want(key);
-    await this.fetchMisses();
+    await this.fetchMisses(requests.length);
     const nowMs = deps.wallMs();
     const long = requests.find(isLongScript);
     let run: Run;
@@ -108,7 +108,7 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
       keys.areGuessesRight = true;
       deps.metrics.counter('transactionSteps', { step: 'run' }).add(requests.length);
       run = long === undefined ? this.run(requests, nowMs) : await this.runLong(long, nowMs);
-      if (keys.hasMisses) await this.fetchMisses();
+      if (keys.hasMisses) await this.fetchMisses(requests.length);
     } while (!(await this.isValid()));
     if (keys.size > declaredCount) deps.derivedKeys.learn(requests, run.usedKeys);
     const mayUseReserve = run.answers.every((answer) => answer.mayUseReserve);
@@ -217,11 +217,11 @@ export class Attempt<Deps extends AttemptDeps = AttemptDeps> {
   }
 
   /** Locks and reads what the programs have asked for. The home partition is locked first, where contenders queue. */
-  private async fetchMisses(): Promise<void> {
+  private async fetchMisses(programs: number): Promise<void> {
     const { home, keys } = this;
     if (keys.size > (this.deps.mayEscalate ? MAX_UNSTAGED_KEYS : LIMITS.maxCrossPartitionKeys)) throw tooLarge('read');
     this.deps.metrics.counter('transactionSteps', { step: 'round' }).add();
-    const readsOf = this.byPart(keys.takeReads());
+    const readsOf = this.byPart(keys.takeReads(programs));
     if (home.token === NO_TOKEN && this.deps.mode !== 'mark') {
       await this.lock(home, readsOf.get(home) ?? []);
       readsOf.delete(home);

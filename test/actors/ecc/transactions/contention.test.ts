@@ -110,3 +110,16 @@ test('a script runs once when it has been seen to derive its other keys', async 
     [1, 1],
   ]);
 });
+
+test('consumers that share an attempt do not run again for each page of their list', async () => {
+  const elements = Array.from({ length: 5_000 }, (_, i) => String(i).padEnd(100, '.'));
+  await repliesTo([commandsRequest([fromLatin1('jobs')], [['rpush', 'jobs', ...elements]], false)]);
+  const take = (i: number): KvRequest =>
+    commandsRequest(
+      [fromLatin1('jobs'), fromLatin1(`own:${i}`)],
+      [['lmove', 'jobs', `own:${i}`, 'left', 'left']],
+      false,
+    );
+  expect((await repliesTo(eachClient(take))).flat().toSorted()).toEqual(elements.slice(0, CLIENTS).toSorted());
+  expect(countOf('run')).toBeLessThan(3 * CLIENTS);
+});
