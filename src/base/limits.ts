@@ -107,7 +107,7 @@ export const LIMITS = {
    * The budget for what large requests hold beside the store (actors/data/working-memory.ts). None of it counts towards
    * the memory limit.
    */
-  workingMemoryBytes: 64 * MIB,
+  workingMemoryBytes: 32 * MIB,
   /** A client that keeps others waiting for working memory has this long to send or read, plus time at this rate. */
   stalledClientMs: 10_000,
   minClientBytesPerMs: 1 * KIB,

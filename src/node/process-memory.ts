@@ -16,7 +16,7 @@ const RELEASE_BYTES = 128 * 1024 ** 2;
 const TRIM_PERIODS = 10;
 /** A collection is incremental and frees buffers in the background, so the C heap is trimmed this many periods later. */
 const COLLECTION_PERIODS = 2;
-const MAX_GARBAGE_BYTES = 32 * 1024 ** 2;
+const MAX_GARBAGE_BYTES = 16 * 1024 ** 2;
 
 export type NodeAllocator = Pick<Allocator, 'trimHeap' | 'collectGarbage'> & SlabPages;
 

@@ -26,6 +26,8 @@ interface Workload {
   readonly stallMs?: number;
 }
 
+type Titled = Workload & { readonly title: string };
+
 const times = <Item>(count: number, make: (i: number) => Item): Item[] =>
   Array.from({ length: count }, (_, i) => make(i));
 const text = (bytes: number): string => 'v'.repeat(bytes);
@@ -109,7 +111,7 @@ function statusMib(pid: number, field: 'VmHWM' | 'VmRSS'): number {
   return Number(new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
 }
 
-async function measure(title: string, workloads: readonly Workload[]): Promise<void> {
+async function measure(title: string, workloads: readonly Titled[]): Promise<void> {
   const flags = { 'max-memory': `${MAX_MEMORY_MIB * MIB}` };
   const system = await startDcache(mode === 'raft' ? 'raft' : 'ecc', undefined, undefined, flags);
   const portOf = (i: number): number => system.endpoints[i % system.endpoints.length]?.port ?? 0;
@@ -133,8 +135,8 @@ async function measure(title: string, workloads: readonly Workload[]): Promise<v
     };
     const startMs = performance.now();
     const sent = times(Number(clients), (i) => {
-      const { bytes = encode([]), stallMs } = queue[i % queue.length] ?? {};
-      return send(portOf(i), bytes, stallMs);
+      const { bytes = encode([]), stallMs, title: kind } = queue[i % queue.length] ?? {};
+      return send(portOf(i), bytes, stallMs).then((error) => error && `${kind}: ${error}`);
     });
     const [outcomes] = await Promise.all([Promise.all(sent).finally(() => (state.isDone = true)), probe()]);
     const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
@@ -144,8 +146,9 @@ async function measure(title: string, workloads: readonly Workload[]): Promise<v
     const [median, longest] = [sorted[sorted.length >> 1], sorted.at(-1)].map((ms) => ms?.toFixed(0));
     console.log(
       `${title}: ${seconds} s; ${before.join(', ')} MiB before, peaks of ${peaks.join(', ')} MiB (${allowedMib} allowed); ` +
-        `GET ${median} ms, at most ${longest}; ${errors.length} errors ${errors[0] ?? ''}`,
+        `GET ${median} ms, at most ${longest}; ${errors.length} errors`,
     );
+    for (const error of new Set(errors)) console.log(`  ${error}`);
     if (errors.length > 0 || Math.max(...peaks) > allowedMib) process.exitCode = 1;
   } finally {
     bystander.disconnect();
@@ -153,6 +156,6 @@ async function measure(title: string, workloads: readonly Workload[]): Promise<v
   }
 }
 
-const plans = Object.entries(WORKLOADS).map(([title, workload]): [string, Workload[]] => [title, [workload]]);
-plans.push(['mixed', Object.values(WORKLOADS)]);
-for (const [title, workloads] of plans) if (new RegExp(pattern).test(title)) await measure(title, workloads);
+const all = Object.entries(WORKLOADS).map(([title, workload]): Titled => ({ ...workload, title }));
+for (const workload of all) if (new RegExp(pattern).test(workload.title)) await measure(workload.title, [workload]);
+if (new RegExp(pattern).test('mixed')) await measure('mixed', all);

@@ -2,7 +2,7 @@
 import { snapshotOf, type SnapshotReader } from '../../src/actors/data/key-snapshots.js';
 import { PIECE_SIZES } from '../../src/actors/data/piece-sizes.js';
 import type { KeySource } from '../../src/actors/staged/key-source.js';
-import { runStaged, withKeyOverhead } from '../../src/actors/staged/run-staged.js';
+import { runStaged, type StagedRunDeps, withKeyOverhead } from '../../src/actors/staged/run-staged.js';
 import { assert } from '../../src/base/assert.js';
 import { fromLatin1, toLatin1 } from '../../src/base/bytes.js';
 import { NULL_LOGGER } from '../../src/base/log.js';
@@ -35,6 +35,7 @@ export class StagedStore {
   cost: StagedCost = { runs: 0, fetches: 0, fetchedBytes: 0 };
   /** Is called whenever a program waits for data. */
   onFetch = (): unknown => undefined;
+  claim: StagedRunDeps['claim'] = { onUsage: () => undefined };
   readonly engine = new NodeScripts(NULL_LOGGER, new KeyWatch()).engine;
 
   constructor(rules: MemoryRules = NO_CAP) {
@@ -85,7 +86,7 @@ export class StagedStore {
       ...terms,
       engine: { openStaged },
       source: this.source(),
-      claim: { onUsage: () => undefined },
+      claim: this.claim,
       script: scriptOf(text),
     });
     const growthBytes = [...outcome.growth].reduce((sum, { bytes }) => sum + withKeyOverhead(bytes), 0);

@@ -29,10 +29,16 @@ const FLUSH_PATIENCE_MS = 60_000;
 export function patienceWith(request: KvRequest): number {
   if (isStaged(request)) return LIMITS.stagedTimeoutMs;
   if (request.type === 'flush' || isLongScript(request)) return FLUSH_PATIENCE_MS;
+  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytesToMove(request) / SLOWEST_BYTES_A_MS);
+}
+
+function bytesToMove(request: KvRequest): number {
   // These write the whole value anew, and nobody knows here how large it is.
-  const bytes =
-    request.type === 'append' || request.type === 'overwrite' ? LIMITS.maxValueBytes / 2 : requestBytes(request);
-  return Math.ceil(LIMITS.defaultRequestTimeoutMs + bytes / SLOWEST_BYTES_A_MS);
+  if (request.type === 'append' || request.type === 'overwrite') return LIMITS.maxValueBytes / 2;
+  const bytes = requestBytes(request);
+  const isLarge = bytes > LIMITS.largeValueBytes || (request.type === 'get' && request.ifLarge === 'claimed');
+  // A large value shares its connection with all others that have been granted memory.
+  return isLarge ? bytes + LIMITS.workingMemoryBytes : bytes;
 }
 
 interface OutcomesDeps {

@@ -4,8 +4,8 @@ import type { PendingRequest } from '../data/pending-request.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import { Conflict } from './key-source.js';
 
-/** What any attempt claims, which also limits how many run at a time. */
-const MIN_BYTES = 4 * 1024 * 1024;
+/** The share of the budget that any attempt claims, which also limits how many run at a time. */
+const MIN_SHARE = 1 / 16;
 /** A program's arguments are copied into the overlay and into pieces. */
 const PROGRAM_COPIES = 2;
 
@@ -18,11 +18,11 @@ export class ExecutionClaim {
   /** What the next attempt claims. */
   private wantedBytes: number;
 
-  constructor(memory: WorkingMemory, pending: PendingRequest, scheduler: Scheduler) {
+  constructor(memory: WorkingMemory, pending: Pick<PendingRequest, 'bytes' | 'onLockWait'>, scheduler: Scheduler) {
     this.memory = memory;
     this.claim = memory.open('execution', this);
     this.claim.onWaiting = () => pending.onLockWait(scheduler.nowMs());
-    this.wantedBytes = Math.max(MIN_BYTES, PROGRAM_COPIES * pending.bytes);
+    this.wantedBytes = Math.max(Math.ceil(MIN_SHARE * memory.limitBytes), PROGRAM_COPIES * pending.bytes);
   }
 
   /** Call it before an attempt, without any locks. */

@@ -1,4 +1,6 @@
 /** Estimates the memory of an attempt of a staged program, and claims it as it grows. */
+import { toLatin1 } from '../../base/bytes.js';
+import type { ReadKey } from '../../store/overlay/overlay-key.js';
 import type { GetReply, GetRequest } from '../../store/requests.js';
 import type { KeySnapshot } from '../data/key-snapshots.js';
 import type { ExecutionClaim } from './execution-claim.js';
@@ -7,18 +9,29 @@ import { StagedKeys } from './staged-keys.js';
 
 /** The objects that describe a locked key. */
 const KEY_BYTES = 500;
-/** The fields of a collection are decoded into objects several times their size. */
-const FIELDS_FACTOR = 4;
+/** The objects into which a field of a collection is decoded, and those that a command builds from them. */
+const FIELD_BYTES = 400;
 
 export class MeteredKeys extends StagedKeys {
-  /** What the current run holds. */
+  /** What the overlay of the current run holds. */
   runBytes = 0;
+  private decodedBytes = 0;
   private receivedBytes = 0;
   private readonly claim: Pick<ExecutionClaim, 'onUsage'>;
 
   constructor(source: KeySource, claim: Pick<ExecutionClaim, 'onUsage'>) {
     super(source);
     this.claim = claim;
+  }
+
+  /** Returns the function through which a new run reads. */
+  beginRun(): ReadKey {
+    this.runBytes = this.decodedBytes = 0;
+    return (request) => {
+      const reply = this.read(request);
+      if (request.type === 'get' && reply.type === 'get') this.decodedBytes += this.objectBytes(request, reply);
+      return reply;
+    };
   }
 
   override onLocked(key: Uint8Array, snapshot: KeySnapshot | null): void {
@@ -29,12 +42,19 @@ export class MeteredKeys extends StagedKeys {
 
   override onValue(read: GetRequest, reply: GetReply): void {
     super.onValue(read, reply);
-    this.receivedBytes += (reply.value?.length ?? 0) * (read.hash === undefined ? 1 : FIELDS_FACTOR);
+    this.receivedBytes += (reply.value?.length ?? 0) + this.objectBytes(read, reply);
     this.checkUsage();
   }
 
   /** @throws MemoryNeeded */
   checkUsage(): void {
-    this.claim.onUsage(this.receivedBytes + this.runBytes);
+    this.claim.onUsage(this.receivedBytes + this.decodedBytes + this.runBytes);
+  }
+
+  /** Assumes that the fields in the reply are of their collection's average size. */
+  private objectBytes({ key, hash }: GetRequest, { value }: GetReply): number {
+    const snapshot = hash && this.find(toLatin1(key))?.snapshot;
+    if (snapshot === undefined || value === null) return 0;
+    return Math.ceil((FIELD_BYTES * snapshot.fieldCount * value.length) / Math.max(1, snapshot.valueBytes));
   }
 }

@@ -98,7 +98,7 @@ async function runOnce(
     onUsage: (bytes) => (keys.runBytes = bytes),
   };
   keys.isRunInvalid = false;
-  const slices = program.run(keys.read, nowMs, remote, isHere);
+  const slices = program.run(keys.beginRun(), nowMs, remote, isHere);
   for (let idleSlices = 0; ;) {
     const { missCount } = keys;
     const { value: result } = slices.next();

@@ -90,7 +90,14 @@ export class LinkForwarder implements Forwarder {
       this.byLink.add();
       return link.ask(request, timeoutMs, caller);
     }
-    this.forwardBySession(clientAddress, request, timeoutMs, caller);
+    // A session would return a collection of any size.
+    const needsSize = request.type === 'get' && request.ifLarge === 'describe' && request.hash !== undefined;
+    this.forwardBySession(
+      clientAddress,
+      needsSize ? { type: 'inspect', key: request.key } : request,
+      timeoutMs,
+      caller,
+    );
   }
 
   prepare(clientAddress: string): void {

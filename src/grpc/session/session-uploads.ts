@@ -43,7 +43,7 @@ export interface SessionUploadsDeps {
 /** The size above which a value needs a claim. */
 const COUNTED_BYTES = 32 * 1024;
 /** A value that is not processed in pieces exists in several copies: in the log, and on its way to other nodes and to disk. */
-const WHOLE_COPIES = 8;
+const WHOLE_COPIES = 4;
 
 /** Returns whether a value that arrived in one message is charged to a budget like one that arrives in pieces. */
 export function hasCountedValue(request: KvRequest): request is ValueRequest {

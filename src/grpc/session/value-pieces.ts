@@ -6,9 +6,12 @@
  * sent piece by piece, round-robin. The other end grants only what it has memory for. A large value therefore blocks
  * neither small requests nor other large values.
  */
+import { concatBytes } from '../../base/bytes.js';
 import { DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { PinnedValue } from '../../store/requests.js';
+
+const MIN_PIECE_BYTES = LIMITS.valuePieceBytes / 2;
 
 interface Outgoing {
   readonly value: PinnedValue;
@@ -19,9 +22,21 @@ interface Outgoing {
 
 export interface OutgoingPiece {
   readonly id: number;
-  /** A view into the value. */
+  /** A view into the value, or a copy of several small parts. */
   readonly data: Uint8Array;
   readonly isLast: boolean;
+}
+
+/** Returns the next bytes of the current part, and moves on. */
+function takeBytes(outgoing: Outgoing, maxBytes: number): Uint8Array {
+  const part = outgoing.value.parts[outgoing.part] ?? new Uint8Array();
+  const data = part.subarray(outgoing.at, outgoing.at + maxBytes);
+  outgoing.at += data.length;
+  if (outgoing.at === part.length) {
+    outgoing.part++;
+    outgoing.at = 0;
+  }
+  return data;
 }
 
 export class OutgoingValues {
@@ -71,13 +86,15 @@ export class OutgoingValues {
     if (first === undefined) return undefined;
     const [id, outgoing] = first;
     const { parts } = outgoing.value;
-    const part = parts[outgoing.part] ?? new Uint8Array();
-    const data = part.subarray(outgoing.at, outgoing.at + LIMITS.valuePieceBytes);
-    outgoing.at += data.length;
-    if (outgoing.at === part.length) {
-      outgoing.part++;
-      outgoing.at = 0;
+    const head = takeBytes(outgoing, LIMITS.valuePieceBytes);
+    const slices = [head];
+    // A collection has a part for each bucket, and a message for each would take far longer than copying them.
+    for (let bytes = head.length; bytes < MIN_PIECE_BYTES && outgoing.part < parts.length;) {
+      const slice = takeBytes(outgoing, LIMITS.valuePieceBytes - bytes);
+      slices.push(slice);
+      bytes += slice.length;
     }
+    const data = slices.length === 1 ? head : concatBytes(slices);
     this.granted.delete(id);
     const isLast = outgoing.part >= parts.length;
     if (isLast) this.sent.set(id, outgoing.value);

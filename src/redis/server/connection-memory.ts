@@ -65,7 +65,7 @@ export class ConnectionMemory {
 
   /**
    * Runs a request with a large reply when there is memory for that.
-   * @param mayWait False for a request that other holders may be waiting for (I68 b).
+   * @param mayWait False for a reply that is small after all, and for a request that other holders may be waiting for (I68 b).
    */
   async forReply<Result>(
     expectedBytes: number,

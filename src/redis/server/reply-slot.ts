@@ -147,7 +147,7 @@ export class ReplySlot extends InOrder {
     const claimed: GetRequest = { ...request, ifLarge: 'claimed' };
     this.request = claimed;
     void client.memory
-      .forReply(request.hash === undefined ? bytes : COLLECTION_COPIES * bytes, true, () =>
+      .forReply(request.hash === undefined ? bytes : COLLECTION_COPIES * bytes, bytes > FREE_BYTES, () =>
         client.requests.askImmediately(claimed),
       )
       .catch(asDcacheError)

@@ -1,7 +1,10 @@
 /** Counts the runs and round trips of programs whose keys are all remote. */
 import { beforeAll, expect, test } from 'vitest';
 import { PIECE_SIZES } from '../../../src/actors/data/piece-sizes.js';
+import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
+import { ExecutionClaim, MemoryNeeded } from '../../../src/actors/staged/execution-claim.js';
 import { type StagedCost, StagedStore } from '../../support/staged-store.js';
+import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 const cache = new StagedStore();
 
@@ -55,4 +58,33 @@ test('a script that is killed while its last guesses are checked writes nothing'
   const { reply, pieces } = await own.plan(`return r('INCR', 'new')`, PIECE_SIZES);
   expect(reply).toMatch(/^-ERR Script killed/);
   expect(pieces).toEqual([]);
+});
+
+test.each([
+  ['fetches', `return #r('GET', 'blob')`],
+  ['writes', `for i = 1, 5000 do r('SET', 'new' .. i, i) end return 1`],
+])('a script that %s more than it may claim stops, and runs once the larger holder has ended', async (_, text) => {
+  const scheduler = new VirtualScheduler();
+  const memory = new WorkingMemory({ scheduler, limitBytes: 1_000_000 });
+  const other = memory.open('execution', {});
+  memory.charge(other, memory.limitBytes);
+  const own = new StagedStore();
+  await own.run(`r('SET', 'blob', string.rep('abc', 500000))`);
+  const claim = (own.claim = new ExecutionClaim(memory, { bytes: 0, onLockWait: () => undefined }, scheduler));
+  await claim.acquire();
+  await expect(own.plan(text, PIECE_SIZES)).rejects.toBeInstanceOf(MemoryNeeded);
+  claim.release();
+  const acquired = claim.acquire();
+  expect(memory.waitingCount).toBe(1);
+  memory.release(other);
+  await Promise.all([acquired, scheduler.settle()]);
+  expect((await own.plan(text, PIECE_SIZES)).reply).toMatch(/^:/);
+});
+
+test('a large collection is only described to a reader that has not claimed its memory', () => {
+  const { store } = cache;
+  const read = (key: string, of: 'list' | 'set', ifLarge: 'describe' | 'claimed'): string =>
+    store.read({ type: 'get', key: Buffer.from(key), hash: { type: 'all', of }, ifLarge }, store.timeMs).type;
+  const types = [read('queue', 'list', 'describe'), read('queue', 'list', 'claimed'), read('tag', 'set', 'describe')];
+  expect(types).toEqual(['inspect', 'get', 'get']);
 });
