@@ -105,8 +105,8 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   }
 
   /**
-   * Call it periodically while the request waits for a staged batch that makes progress (I55). The deadline of another
-   * node cannot be extended from here, so its request is returned in time, and is sent again.
+   * Call it periodically while the request waits for a staged batch (I55) or a queue that advances. The deadline of
+   * another node cannot be extended from here, so its request is returned in time, and is sent again.
    */
   onLockWait(nowMs: number): void {
     if (!this.forwarded && !isMessage(this.request)) this.extendDeadline(nowMs);

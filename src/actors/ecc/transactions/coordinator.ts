@@ -87,17 +87,16 @@ export class Coordinator {
       request,
       usedKey,
       mode,
-      ageMs: this.wallMs(),
       names: [],
       complete: this.completeAll,
     } as const;
-    if (mode === 'mark') void this.completeAll([program], false);
+    if (mode === 'mark') void this.completeAll([program]);
     else this.enqueue(program, mode);
   }
 
   private readonly wallMs = (): number => Math.floor(this.deps.transactions.wallMs());
 
-  private readonly completeAll: QueuedProgram['complete'] = (all, isQueued) => this.complete(all, isQueued);
+  private readonly completeAll: QueuedProgram['complete'] = (all, onProgress) => this.complete(all, onProgress);
 
   private enqueue(program: QueuedProgram, mode: Exclude<LockMode, 'mark'>): void {
     const { request, usedKey } = program;
@@ -107,7 +106,7 @@ export class Coordinator {
     void queues[isStaged(request) ? 'staged' : mode].add({ ...program, mode, names }, completeNext);
   }
 
-  private async complete(all: readonly QueuedProgram[], isQueued: boolean): Promise<void> {
+  private async complete(all: readonly QueuedProgram[], onProgress?: (nowMs: number) => void): Promise<void> {
     const { scheduler, transactions } = this.deps;
     const [first] = all;
     assert(first !== undefined, 'an attempt has a program');
@@ -115,6 +114,8 @@ export class Coordinator {
       ? new ExecutionClaim(transactions.memory, first.pending, scheduler)
       : undefined;
     const lane = claim === undefined ? this.small : this.staged;
+    // The time in a queue does not count, or the backlog of one node would starve the queues of the others.
+    const ageMs = this.wallMs();
     let failedMs: number | undefined;
     for (let tries = 0; ; tries++) {
       if (transactions.gate.isClosed && first.mode === 'write') await transactions.gate.untilOpen();
@@ -122,18 +123,20 @@ export class Coordinator {
       if (claim !== undefined) await claim.acquire();
       const batch = all.filter(({ pending }) => !pending.settled);
       const startMs = scheduler.nowMs();
-      const next = await this.attempt(first, batch, tries, copyHorizonMs(failedMs), claim);
+      const next = await this.attempt({ ...first, ageMs }, batch, tries, copyHorizonMs(failedMs), claim);
       claim?.release();
       failedMs = Math.max(failedMs ?? 0, scheduler.nowMs() - startMs);
       lane.freeSlots++;
       lane.waitingForSlot.shift()?.();
-      if (next === 'separate') for (const queued of batch) await queued.complete([queued], isQueued);
+      if (next === 'separate' || next === 'done') onProgress?.(scheduler.nowMs());
+      if (next === 'separate') for (const queued of batch) await queued.complete([queued], onProgress);
       if (next === 'separate' || next === 'done') return;
       if (next === 'conflict' || next === 'unavailable')
         transactions.metrics.counter('transactionAborts', { reason: next }).add();
       if (next === 'conflict' && first.mode === 'mark') return this.enqueue(first, 'read');
       // The others of their queue may not need the key or partition that they have to wait for.
-      if (next !== 'conflict' && isQueued) return batch.forEach((queued) => void queued.complete([queued], false));
+      if (next !== 'conflict' && onProgress !== undefined)
+        return batch.forEach((queued) => void queued.complete([queued]));
       if (next === 'locked' || next === 'reserved') {
         await (next === 'locked' ? this.waitForBatch(batch) : this.waitForBlockedClients(batch, tries));
         continue;
@@ -163,7 +166,7 @@ export class Coordinator {
 
   /** @param home The program whose first key is in this partition. It may have been settled, and left `batch`. */
   private async attempt(
-    home: QueuedProgram,
+    home: QueuedProgram & { readonly ageMs: number },
     batch: readonly QueuedProgram[],
     tries: number,
     horizonMs: number,
@@ -261,7 +264,10 @@ function failAll(batch: readonly QueuedProgram[], error: DcacheError): Next {
 
 async function completeNext(waiting: QueuedProgram[]): Promise<readonly QueuedProgram[]> {
   const batch = waiting.splice(0, sharingCount(waiting));
-  await batch[0]?.complete(batch, true);
+  // No program times out in a queue that advances.
+  await batch[0]?.complete(batch, (nowMs) => {
+    for (const { pending } of [...batch, ...waiting]) if (!pending.settled) pending.onLockWait(nowMs);
+  });
   return batch;
 }
 

@@ -24,14 +24,13 @@ export interface QueuedProgram {
   /** See `Coordinator.submit`. */
   readonly usedKey: Uint8Array | undefined;
   readonly mode: LockMode;
-  readonly ageMs: number;
   /** The keys by which it is queued, in Latin-1. */
   readonly names: readonly string[];
   /**
    * Has its coordinator settle the programs, of which it is the first, or return them to the router. Never rejects.
-   * @param isQueued Whether other programs wait for them.
+   * @param onProgress Given if they are at the head of a queue, and called whenever that advances.
    */
-  complete(programs: readonly QueuedProgram[], isQueued: boolean): Promise<void>;
+  complete(programs: readonly QueuedProgram[], onProgress?: (nowMs: number) => void): Promise<void>;
 }
 
 /** What the coordinators of a node have in common. */

@@ -123,3 +123,21 @@ test('consumers that share an attempt do not run again for each page of their li
   expect((await repliesTo(eachClient(take))).flat().toSorted()).toEqual(elements.slice(0, CLIENTS).toSorted());
   expect(countOf('run')).toBeLessThan(3 * CLIENTS);
 });
+
+test('a queue that takes longer than the timeout fails no request whose deadline may be extended', async () => {
+  const [count, timeoutMs] = [2_000, 100];
+  const failures: DcacheError[] = [];
+  let done = 0;
+  for (let i = 0; i < count; i++) {
+    nodes.node(1 + (i % 3)).side.ask(increments([`own:${i}`, ...HOT_KEYS]), timeoutMs, false, {
+      onReply: () => done++,
+      onFailure: (error) => failures.push(error),
+      extendDeadline: () => true,
+    });
+  }
+  await nodes.scheduler.advance(2 * timeoutMs);
+  expect(done).toBeLessThan(count);
+  await nodes.scheduler.advance(20 * timeoutMs);
+  expect([done, failures]).toEqual([count, []]);
+  expect(await repliesTo([reads(HOT_KEYS)])).toEqual([HOT_KEYS.map(() => String(count))]);
+});
