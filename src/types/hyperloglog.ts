@@ -56,6 +56,27 @@ function denseRegister(bytes: Uint8Array, index: number): number {
   return (((bytes[at] ?? 0) | (shift > 2 ? (bytes[at + 1] ?? 0) << 8 : 0)) >> shift) & 0x3f;
 }
 
+/** Returns three bytes of a dense value, which hold four registers. */
+function fourRegistersAt(bytes: Uint8Array, at: number): number {
+  return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
+}
+
+/** Works like `Math.max` without a branch, which random registers would mispredict. */
+const larger = (a: number, b: number): number => a - ((a - b) & ((a - b) >> 31));
+
+/** Counts the registers of a dense value by their value. */
+function denseHistogram(bytes: Uint8Array): Int32Array {
+  const histogram = new Int32Array(64);
+  for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
+    const four = fourRegistersAt(bytes, at);
+    for (let shift = 0; shift < 24; shift += 6) {
+      const value = (four >> shift) & 0x3f;
+      histogram[value] = (histogram[value] ?? 0) + 1;
+    }
+  }
+  return histogram;
+}
+
 const EMPTY = Uint8Array.of(...MAGIC, 1, ...new Uint8Array(11), ...encodeRun(0, REGISTERS));
 
 /** Returns whether a string has the header of a HyperLogLog. Sparse runs are checked when they are read. */
@@ -122,7 +143,10 @@ export class HyperLogLog {
   mergeInto(registers: Uint8Array = new Uint8Array(REGISTERS)): Uint8Array {
     const { bytes } = this;
     if (!this.isSparse) {
-      for (let i = 0; i < REGISTERS; i++) registers[i] = Math.max(registers[i] ?? 0, denseRegister(bytes, i));
+      for (let i = 0, at = HEADER_BYTES; i < REGISTERS; at += 3) {
+        let four = fourRegistersAt(bytes, at);
+        for (const end = i + 4; i < end; i++, four >>= 6) registers[i] = larger(registers[i] ?? 0, four & 0x3f);
+      }
       return registers;
     }
     let index = 0;
@@ -139,7 +163,8 @@ export class HyperLogLog {
   count(): bigint {
     const { buffer, byteOffset } = this.buffer;
     const cached = new DataView(buffer, byteOffset).getBigInt64(COUNT_AT, true);
-    return cached >= 0n ? cached : estimate(this.mergeInto());
+    if (cached >= 0n) return cached;
+    return this.isSparse ? estimate(this.mergeInto()) : estimateFrom(denseHistogram(this.buffer));
   }
 
   makeDense(): void {
@@ -208,6 +233,10 @@ export function estimate(registers: Uint8Array): bigint {
     const value = registers[i] ?? 0;
     histogram[value] = (histogram[value] ?? 0) + 1;
   }
+  return estimateFrom(histogram);
+}
+
+function estimateFrom(histogram: Int32Array): bigint {
   let sum = REGISTERS * tau(1 - (histogram[RANK_BITS + 1] ?? 0) / REGISTERS);
   for (let value = RANK_BITS; value > 0; value--) sum = (sum + (histogram[value] ?? 0)) / 2;
   sum += REGISTERS * sigma((histogram[0] ?? 0) / REGISTERS);

@@ -5,6 +5,8 @@
  *
  *   TYPE...      only these of set, hash, list, zset, bitmap, hyperloglog and expiry, which needs Valkey 9
  *   --quick      a tenth of the commands
+ *   --cluster    instead: the CPU time of three nodes for SETBIT, PFCOUNT and others, compared with SET; this needs Linux
+ *   --pipelined  with --cluster: 16 commands in flight on each connection
  *   --memory     instead: what five nodes of ecc mode, RS(3,2), hold for sets and sorted sets
  */
 import { cpus } from 'node:os';
@@ -18,6 +20,7 @@ import { requestsOf } from '../../src/redis/exec/direct-command.js';
 import { UNHURRIED } from '../kv-conformance/processes.js';
 import { CommandsOnAStore } from '../redis/collections/commands-on-a-store.js';
 import { ProcessCluster } from '../support/process-cluster.js';
+import { costsInCluster } from './redis/command-costs.js';
 import { eccShape, RS_3_2 } from './ecc/shapes.js';
 
 const SIZES = [1_000, 1_000_000];
@@ -225,7 +228,10 @@ async function memoryOf(kind: Kind, keys: number, size: number): Promise<number>
   }
 }
 
-if (process.argv.includes('--memory')) {
+if (process.argv.includes('--cluster')) {
+  const [rounds, depth] = [process.argv.includes('--quick') ? 3 : 9, process.argv.includes('--pipelined') ? 16 : 1];
+  console.table(await costsInCluster(rounds, depth));
+} else if (process.argv.includes('--memory')) {
   console.log('Bytes for each member, in all five nodes');
   console.log('one set of 100,000:', await memoryOf(KINDS.set, 1, 100_000));
   console.log('300 sets of 10,000:', await memoryOf(KINDS.set, 300, 10_000));

@@ -18,6 +18,8 @@ import type { StoreKeys } from './command.js';
 type ChangeHash = Extract<KeyRequest, { readonly type: 'change-hash' }>;
 type Run = readonly [ChangeHash, ...ChangeHash[]];
 
+const NO_RUNS = { ...NO_COST, growth: 0, overflowBytes: 0 } as const;
+
 /** Yields the requests in order, grouping consecutive changes to one hash. */
 function* runsOf(requests: readonly KeyRequest[]): Generator<KeyRequest | Run> {
   let run: [ChangeHash, ...ChangeHash[]] | undefined;
@@ -94,7 +96,7 @@ export function costOfRuns(
   store: SegmentStore,
   requests: readonly KeyRequest[],
 ): HashCost & { readonly growth: number; readonly overflowBytes: number } {
-  if (!requests.some(({ type }) => type === 'change-hash')) return { ...NO_COST, growth: 0, overflowBytes: 0 };
+  if (!requests.some(({ type }) => type === 'change-hash')) return NO_RUNS;
   const parts = [...runsOf(requests)];
   return store.hashes.asOneRequest(parts.filter(isRun).length, () => costOfParts(store, parts));
 }
