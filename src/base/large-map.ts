@@ -1,11 +1,12 @@
 /**
  * This module provides a string-keyed map that grows without a long pause. A Map doubles its table in one step, which
- * takes 50 ms at a quarter of a million entries and twice as long each time. Here the entries after the first few
- * thousand are spread over many maps. Entries keep their insertion order and cannot be deleted individually.
+ * takes 50 ms at a quarter of a million entries and twice as long each time. Here the entries after the first
+ * 65,536 are spread over many maps. Entries keep their insertion order and cannot be deleted individually.
  */
 import { fnv1aOfText } from './fnv.js';
 
-const FIRST_ENTRIES = 16_384;
+/** The last doubling below this size takes about 6 ms. Later entries cost three lookups instead of one. */
+const FIRST_ENTRIES = 65_536;
 /** The number of maps that later entries are spread over; a power of two. */
 const PARTS = 256;
 

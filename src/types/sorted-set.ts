@@ -224,9 +224,13 @@ export class SortedSet implements OpenCollection {
    * @param members The members in sorted order.
    */
   *fill(members: readonly ScoredMember[]): Paced<void> {
-    for (const scored of members) {
-      this.put(scored, undefined);
-      if (this.count % ITEMS_A_PIECE === 0) yield;
+    let at = 0;
+    // The form of the set is settled once it has outgrown one page.
+    for (let next = members[0]; next !== undefined && this.tree.isOnePage; next = members[++at])
+      this.put(next, undefined);
+    for (; at < members.length; at += ITEMS_A_PIECE) {
+      this.appendAll(members.slice(at, at + ITEMS_A_PIECE).map(elementOf));
+      if (at + ITEMS_A_PIECE <= members.length) yield;
     }
   }
 
@@ -240,7 +244,7 @@ export class SortedSet implements OpenCollection {
   }
 
   /**
-   * Adds members that sort after all others to a set in the plain form.
+   * Adds members that sort after all others to a set that is not compact.
    * @param elements In ascending order. Each is an encoded score, followed by its member.
    */
   appendAll(elements: readonly Uint8Array[]): void {

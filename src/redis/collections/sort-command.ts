@@ -3,7 +3,7 @@
  * any slot, which are then read one after another. In scripts and transactions those keys must be declared like any
  * others.
  */
-import { EMPTY_BYTES } from '../../base/bytes.js';
+import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { ITEMS_A_PIECE, mapPaced, type Paced, sortPaced } from '../../base/paced.js';
 import { databaseOf, keyIn } from '../../store/databases.js';
 import type { Keyspace } from '../../store/keyspace.js';
@@ -91,22 +91,27 @@ function* elementsOf(
   return isDescending ? elements.reverse() : elements;
 }
 
+type Lookup = (element: Uint8Array) => Uint8Array | null;
+
 /**
- * Reads the key whose name is the pattern with its star replaced by the element. Text after an arrow names a hash
- * field.
+ * Returns a function that reads the key whose name is the pattern with its star replaced by an element. Text after an
+ * arrow names a hash field.
  */
-function lookedUp(keyspace: Keyspace, source: Uint8Array, pattern: Buffer, element: Uint8Array): Uint8Array | null {
-  if (pattern.toString('latin1') === ITSELF) return element;
+function lookupFor(keyspace: Keyspace, source: Uint8Array, pattern: Buffer): Lookup {
+  if (pattern.toString('latin1') === ITSELF) return (element) => element;
   const star = pattern.indexOf(STAR);
-  if (star < 0) return null;
+  if (star < 0) return () => null;
   const arrow = pattern.indexOf(ARROW, star);
   const hasField = arrow >= 0 && arrow + ARROW.length < pattern.length;
-  const end = hasField ? arrow : pattern.length;
-  const name = Buffer.concat([pattern.subarray(0, star), element, pattern.subarray(star + 1, end)]);
-  if (name.length === 0) return null;
-  const key = keyIn(databaseOf(source), name);
-  if (!hasField) return unlessWrongType(() => keyspace.ask({ type: 'get', key }).value);
-  return unlessWrongType(() => fieldValues(keyspace, key, [pattern.subarray(arrow + ARROW.length)])[0] ?? null);
+  const [prefix, suffix] = [pattern.subarray(0, star), pattern.subarray(star + 1, hasField ? arrow : pattern.length)];
+  const fields = [pattern.subarray(arrow + ARROW.length)];
+  return (element) => {
+    const name = Buffer.concat([prefix, element, suffix]);
+    if (name.length === 0) return null;
+    const key = keyIn(databaseOf(source), name);
+    if (!hasField) return unlessWrongType(() => keyspace.ask({ type: 'get', key }).value);
+    return unlessWrongType(() => fieldValues(keyspace, key, fields)[0] ?? null);
+  };
 }
 
 interface Weighed {
@@ -115,10 +120,9 @@ interface Weighed {
   readonly number: number;
 }
 
-function weigh(keyspace: Keyspace, source: Uint8Array, element: Uint8Array, { by, isAlpha }: Options): Weighed {
-  const text = by === undefined ? element : lookedUp(keyspace, source, by, element);
-  if (isAlpha) return { element, text, number: 0 };
-  const written = Buffer.from(text ?? '0').toString('latin1');
+function weigh(element: Uint8Array, text: Uint8Array | null, isAlpha: boolean): Weighed {
+  if (isAlpha || text === null) return { element, text, number: 0 };
+  const written = toLatin1(text);
   const number = /^\s*[+-]?(?:inf(?:inity)?|\d+\.?\d*(?:e[+-]?\d+)?|\.\d+(?:e[+-]?\d+)?)$|^$/i.test(written)
     ? Number(written.replace(/inf(?:inity)?/i, 'Infinity'))
     : NaN;
@@ -136,10 +140,13 @@ function* sortedElements(keyspace: Keyspace, source: Uint8Array, options: Option
   const { by, from, count, isDescending, isAlpha } = options;
   // Such a pattern gives all elements the same weight.
   if (by !== undefined && !by.includes(STAR)) return yield* elementsOf(keyspace, source, options);
-  const elements = yield* elementsOf(keyspace, source, { from: 0, count: Infinity, isDescending: false });
-  const weighed: Weighed[] = [];
-  for (const element of elements)
-    if (weighed.push(weigh(keyspace, source, element, options)) % ITEMS_A_PIECE === 0) yield;
+  // Only equal text weights leave the order of a set undecided.
+  const isUnordered = !(isAlpha && by !== undefined) && keyspace.ask({ type: 'inspect', key: source }).of === 'set';
+  const elements = yield* isUnordered
+    ? readAll(keyspace, source)
+    : elementsOf(keyspace, source, { from: 0, count: Infinity, isDescending: false });
+  const weightOf: Lookup = by === undefined ? (element) => element : lookupFor(keyspace, source, by);
+  const weighed = yield* mapPaced(elements, (element) => weigh(element, weightOf(element), isAlpha));
   const sorted = yield* sortPaced(weighed, (a, b) => (isDescending ? compare(b, a, isAlpha) : compare(a, b, isAlpha)));
   return yield* mapPaced(sorted.slice(from, from + count), ({ element }) => element);
 }
@@ -151,10 +158,11 @@ function* sort(context: CommandContext, args: readonly Buffer[]): Paced<Reply> {
   const { gets, target } = options;
   const some = yield* sortedElements(keyspace, source, options);
   const found: (Uint8Array | null)[] = [];
+  const lookups = gets.map((pattern) => lookupFor(keyspace, source, pattern));
   let seen = 0;
   for (const element of some) {
     if (gets.length === 0) found.push(element);
-    for (const pattern of gets) found.push(lookedUp(keyspace, source, pattern, element));
+    for (const lookup of lookups) found.push(lookup(element));
     if (++seen % ITEMS_A_PIECE === 0) yield;
   }
   if (target === undefined) return found;

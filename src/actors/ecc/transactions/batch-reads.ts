@@ -9,7 +9,13 @@ import { LIMITS } from '../../../base/limits.js';
 import type { GetRequest, KeyRequest, ReadReply } from '../../../store/requests.js';
 import type { ScriptedTransaction } from '../../../store/scripts.js';
 import { areOver, NO_INVALIDATIONS } from '../../../store/watch/invalidations.js';
-import { type KeySnapshot, snapshotOf, type SnapshotTerms, writeSnapshot } from '../../data/key-snapshots.js';
+import {
+  type KeySnapshot,
+  snapshotOf,
+  type SnapshotTerms,
+  trySnapshotOfString,
+  writeSnapshot,
+} from '../../data/key-snapshots.js';
 import type { PendingRequest } from '../../data/pending-request.js';
 import { BatchGrant } from './batch-grant.js';
 import type { Grant } from './lock-table.js';
@@ -128,17 +134,15 @@ export class BatchReads {
   }
 
   private lock(grant: Grant, key: Uint8Array, terms: Omit<SnapshotTerms, 'takers'>): KeySnapshot | undefined {
-    const { decisions, holds, watch } = this.deps.partition;
+    const { primary, decisions, holds, watch } = this.deps.partition;
     grant.batch?.add(key);
     if (grant.mode === 'write') holds?.onChanged(key);
     const { nowMs, mostBytes, horizonMs } = terms;
-    return snapshotOf(decisions, key, {
-      nowMs,
-      mostBytes,
-      horizonMs,
-      takers: watch?.takersOf(key) ?? 0,
-      reservedMs: watch?.reservedMs(key),
-    });
+    const takers = watch?.takersOf(key) ?? 0;
+    return (
+      trySnapshotOfString(primary.store, key, mostBytes, takers) ??
+      snapshotOf(decisions, key, { nowMs, mostBytes, horizonMs, takers, reservedMs: watch?.reservedMs(key) })
+    );
   }
 }
 
