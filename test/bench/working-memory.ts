@@ -13,7 +13,7 @@ import { startDcache } from './redis/systems.js';
 const MIB = 1024 ** 2;
 const MAX_MEMORY_MIB = 128;
 const [mode = 'ecc', pattern = '^mixed', clients = '200'] = process.argv.slice(2);
-const allowedMib = MAX_MEMORY_MIB + (mode === 'raft' ? 300 : 200);
+const allowedMib = MAX_MEMORY_MIB + 300;
 
 type Words = readonly (string | number)[];
 

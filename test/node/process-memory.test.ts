@@ -47,3 +47,11 @@ test('an idle node collects garbage once, and again only after its heap has grow
   state.heapBytes = 70 * MIB;
   expect(run(7, IDLE)).toEqual(['collect at 80']);
 });
+
+test('a busy node collects garbage when large requests have dropped enough memory that others wait for', () => {
+  memory.onGarbage(10 * MIB);
+  expect(state.calls).toEqual([]);
+  memory.onGarbage(10 * MIB);
+  memory.onGarbage(10 * MIB);
+  expect(state.calls).toEqual(['collect at 0']);
+});
