@@ -1,8 +1,14 @@
 /** Shrinks V8's heap of one thread once it is idle. V8 sizes it for throughput, and may keep that size for minutes. */
 import { getHeapStatistics } from 'node:v8';
+import { gathering } from '../actors/runtime/flush-policy.js';
 
 /** A thread counts as idle between two checks if it uses less than this share of one CPU. Heartbeats alone take 2 to 4%. */
 const IDLE_CPU_SHARE = 0.1;
+/**
+ * It must also have fewer reads per second than this, of which keepalives take about four per peer. A collection drops
+ * compiled code, and compiling it again would add a third to the CPU time of a lightly loaded node.
+ */
+const IDLE_READS_PER_SECOND = 200;
 const IDLE_MS = 3_000;
 /** A trickle of requests counts as idle and grows the heap. This interval limits collections to about 1% of a CPU then. */
 const COLLECTION_INTERVAL_MS = 10_000;
@@ -13,6 +19,8 @@ export interface ProcessMeters {
   nowMs(): number;
   /** Returns the CPU time so far, which decides whether the thread is idle. */
   cpuMs(): number;
+  /** Returns how often the thread has read from a socket or from another thread. */
+  reads(): number;
   /** Returns the resident size of V8's heap in this thread, and of the buffers that it refers to. */
   heapBytes(): number;
 }
@@ -24,6 +32,7 @@ export const PROCESS_METERS: ProcessMeters = {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1000;
   },
+  reads: () => gathering.totalReads,
   heapBytes: () => {
     const { total_physical_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
     return heapBytes + bufferBytes;
@@ -39,7 +48,7 @@ export const THREAD_METERS: ProcessMeters = {
 export class IdleCollector {
   private readonly meters: ProcessMeters;
   private readonly collect: () => void;
-  private last: { readonly atMs: number; readonly cpuMs: number };
+  private last: { readonly atMs: number; readonly cpuMs: number; readonly reads: number };
   private nextCollectionMs: number;
   /** The smallest heap size since the last collection. */
   private leastHeapBytes = 0;
@@ -47,7 +56,7 @@ export class IdleCollector {
   constructor(meters: ProcessMeters, collect: () => void) {
     this.meters = meters;
     this.collect = collect;
-    this.last = { atMs: meters.nowMs(), cpuMs: meters.cpuMs() };
+    this.last = { atMs: meters.nowMs(), cpuMs: meters.cpuMs(), reads: meters.reads() };
     this.nextCollectionMs = this.last.atMs + IDLE_MS;
   }
 
@@ -55,8 +64,11 @@ export class IdleCollector {
   check(): void {
     const { meters, last } = this;
     const atMs = meters.nowMs();
-    this.last = { atMs, cpuMs: meters.cpuMs() };
-    const isIdle = this.last.cpuMs - last.cpuMs < (atMs - last.atMs) * IDLE_CPU_SHARE;
+    this.last = { atMs, cpuMs: meters.cpuMs(), reads: meters.reads() };
+    const elapsedMs = atMs - last.atMs;
+    const isIdle =
+      this.last.cpuMs - last.cpuMs < elapsedMs * IDLE_CPU_SHARE &&
+      this.last.reads - last.reads < (elapsedMs / 1000) * IDLE_READS_PER_SECOND;
     if (!isIdle) this.nextCollectionMs = Math.max(this.nextCollectionMs, atMs + IDLE_MS);
     const heapBytes = meters.heapBytes();
     this.leastHeapBytes = Math.min(this.leastHeapBytes, heapBytes);

@@ -5,11 +5,11 @@ import { REGION_BYTES } from '../../src/store/segments/slab-pool.js';
 
 const MIB = 1024 ** 2;
 const [BUSY, IDLE] = [0.5, 0.03];
-let state: { nowMs: number; cpuMs: number; heapBytes: number; calls: string[] };
+let state: { nowMs: number; cpuMs: number; reads: number; heapBytes: number; calls: string[] };
 let memory: ProcessMemory;
 
 beforeEach(() => {
-  state = { nowMs: 0, cpuMs: 0, heapBytes: 60 * MIB, calls: [] };
+  state = { nowMs: 0, cpuMs: 0, reads: 0, heapBytes: 60 * MIB, calls: [] };
   const note = (call: string) => () => void state.calls.push(`${call} at ${state.nowMs / 1000}`);
   const collectGarbage = (): void => {
     note('collect')();
@@ -17,15 +17,16 @@ beforeEach(() => {
   };
   memory = new ProcessMemory(
     { onReserved: () => undefined, release: note('release'), trimHeap: note('trim'), collectGarbage },
-    { nowMs: () => state.nowMs, cpuMs: () => state.cpuMs, heapBytes: () => state.heapBytes },
+    { nowMs: () => state.nowMs, cpuMs: () => state.cpuMs, reads: () => state.reads, heapBytes: () => state.heapBytes },
   );
 });
 
-function run(seconds: number, cpuShare: number): string[] {
+function run(seconds: number, cpuShare: number, readsPerSecond = 40): string[] {
   state.calls = [];
   for (let beat = 0; beat < 5 * seconds; beat++) {
     state.nowMs += 200;
     state.cpuMs += 200 * cpuShare;
+    state.reads += readsPerSecond / 5;
     memory.maybeRelease();
   }
   return state.calls;
@@ -34,6 +35,11 @@ function run(seconds: number, cpuShare: number): string[] {
 test('a busy node releases idle regions and trims the C heap, but forces no collection', () => {
   memory.pool.free(memory.pool.allocate(REGION_BYTES));
   expect(run(20, BUSY)).toEqual(['release at 2', 'trim at 10', 'trim at 20']);
+});
+
+test('a node that serves requests with little CPU time keeps its compiled code', () => {
+  expect(run(9, IDLE, 500)).toEqual([]);
+  expect(run(4, IDLE)).toContain('collect at 12');
 });
 
 test('an idle node collects garbage once, and again only after its heap has grown', () => {

@@ -16,6 +16,8 @@ const READS_AT_ONCE = 32;
 const ROUNDS = 4;
 
 export class FlushPolicy {
+  /** The number of reads so far, which shows whether the thread is serving requests. */
+  totalReads = 0;
   private readonly nextIteration: (task: () => void) => void;
   private tasks: (() => void)[] = [];
   /** What will trigger the tasks. */
@@ -39,6 +41,7 @@ export class FlushPolicy {
    * in mid-operation.
    */
   read<Input>(take: (input: Input) => void, input: Input): void {
+    this.totalReads++;
     if (this.runner !== 'nobody' || this.readsAtOnce === 0) {
       this.gathered++;
       return take(input);
