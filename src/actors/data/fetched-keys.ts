@@ -161,11 +161,11 @@ function pageNumberOf(text: string): number {
   return (text.startsWith(PAGE_FIELD) && Number(text.slice(PAGE_FIELD.length))) || 0;
 }
 
-/** Returns the names of the pages up to `distance` before and after one, nearest first. */
-export function pagesAround(prefix: string, number: number, distance: number): string[] {
+/** Returns the names of the pages whose numbers are at most `distance` from `center`. */
+export function pagesAround(prefix: string, center: number, distance: number): string[] {
   const names: string[] = [];
-  for (let step = 1; step <= distance; step++)
-    for (const each of [number - step, number + step]) if (each > 0) names.push(`${prefix}${each}`);
+  for (let number = Math.max(1, center - Math.floor(distance)); number <= center + distance; number++)
+    names.push(prefix + number);
   return names;
 }
 

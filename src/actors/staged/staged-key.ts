@@ -13,7 +13,7 @@ import { pageTagOf } from '../../store/hashes/bucket-tables.js';
 import { encodeFields, type Field, fieldsIn } from '../../store/hashes/fields.js';
 import { encodeAny } from '../../store/hashes/hash-answers.js';
 import type { GetRequest } from '../../store/requests.js';
-import { describeRead, FetchedKey } from '../data/fetched-keys.js';
+import { describeRead, FetchedKey, pagesAround } from '../data/fetched-keys.js';
 import { wholeRead } from '../data/key-snapshots.js';
 
 const PART_BYTES = LIMITS.valuePieceBytes;
@@ -186,11 +186,4 @@ export class StagedKey extends FetchedKey {
     for (const text of around(Math.min(distance, maxPages)))
       if (!wanted.has(text) && this.fields?.has(text) !== true) yield fromLatin1(text);
   }
-}
-
-function pagesAround(prefix: string, center: number, distance: number): string[] {
-  const names: string[] = [];
-  for (let number = Math.max(1, center - Math.floor(distance)); number <= center + distance; number++)
-    names.push(prefix + number);
-  return names;
 }
