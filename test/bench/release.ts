@@ -5,7 +5,7 @@
  *
  *   --against=0.3.0      a release, or the folder of a built clone; `.` measures the error of the method
  *   --loads=1x1          connections x pipeline depth, such as 1x1,50x16; all use one node
- *   --pairs=8 --windows=16 --ms=150 --warm-up-ms=4000
+ *   --pairs=8 --windows=16 --ms=150 --warm-up-ms=2000
  *   --mode=raft          instead of ecc mode with RS(2,1)
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -27,7 +27,7 @@ const { values: flags } = parseArgs({
     pairs: { type: 'string', default: '8' },
     windows: { type: 'string', default: '16' },
     ms: { type: 'string', default: '150' },
-    'warm-up-ms': { type: 'string', default: '4000' },
+    'warm-up-ms': { type: 'string', default: '2000' },
     mode: { type: 'string', default: 'ecc' },
   },
 });
@@ -83,6 +83,8 @@ async function measurePair(program: string, loads: readonly Load[]): Promise<rea
     for (const each of [undefined, program]) started.push(await startDcache(mode, undefined, each));
     const [own, other] = started as [System, System];
     for (const system of started) await microsPerRequest(system, loadOf('set', '8x16'), undefined);
+    // The compiler needs more requests than a single connection sends in the warm-up.
+    for (const operation of ['set', 'get'] as const) await alternate(own, other, loadOf(operation, '4x4'), 8);
     const results: (readonly Micros[])[] = [];
     for (const load of loads) {
       await alternate(own, other, load, Math.ceil(Number(flags['warm-up-ms']) / Number(flags.ms)));

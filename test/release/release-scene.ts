@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { NEWEST_CLUSTER_VERSION } from '../../src/cluster/cluster-version.js';
 import type { Child, ChildOptions } from '../support/child.js';
-import { DCACHE, type ClusterShape, type NodeFlags } from '../support/process-cluster.js';
+import { DCACHE, type ClusterShape } from '../support/process-cluster.js';
 import { Scene } from '../process/harness.js';
-import { readManifest, type Release } from './releases.js';
+import type { Release } from './releases.js';
 
 export type Program = 'this build' | 'old release';
 
@@ -13,7 +13,6 @@ export const ECC_OF_THREE: ClusterShape = { mode: 'ecc', nodes: 3, code: { k: 2,
 
 export class ReleaseScene extends Scene {
   private readonly old: Release;
-  private readonly oldFlags: ReadonlySet<string>;
   /** Nodes that run this build from their next start on. */
   private readonly upgraded = new Set<string>();
   /** Which program `cli` runs. */
@@ -22,20 +21,11 @@ export class ReleaseScene extends Scene {
   constructor(old: Release, shape: ClusterShape) {
     super(shape);
     this.old = old;
-    this.oldFlags = new Set(Object.keys(readManifest(old.folder).commands['node:start']?.flags ?? {}));
     this.programOf = (id) => (this.upgraded.has(id) ? DCACHE : this.oldProgram);
   }
 
   get oldProgram(): string {
     return join(this.old.folder, 'bin/dcache');
-  }
-
-  /** An earlier release gets no flags that it does not know. */
-  override startCommand(id: string, changed: NodeFlags = {}): string[] {
-    const [topic, command, ...flags] = super.startCommand(id, changed);
-    const pairs = flags.flatMap((flag, i) => (i % 2 === 0 ? [[flag, flags[i + 1] ?? '']] : []));
-    const known = pairs.filter(([flag = '']) => this.upgraded.has(id) || this.oldFlags.has(flag.slice(2)));
-    return [topic, command, ...known.flat()].map(String);
   }
 
   protected override runsHere(args: readonly string[]): boolean {

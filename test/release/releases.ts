@@ -2,8 +2,6 @@
  * Lists the earlier releases that this build stays compatible with, and their programs, which bin/tooling/releases.mjs
  * has installed.
  */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { listReleases, releaseFolder } from '../../bin/tooling/releases.mjs';
 import { CLUSTER_VERSIONS } from '../../src/cluster/cluster-version.js';
 
@@ -22,29 +20,6 @@ export const RELEASES: readonly Release[] = listReleases().map((listed) => ({
   folder: releaseFolder(listed),
   knowsNewestVersion: CLUSTER_VERSIONS.every(({ release }) => !isLater(release, listed.release)),
 }));
-
-/** The manifest of oclif, as far as tests look at it. */
-export interface Manifest {
-  readonly commands: Readonly<Record<string, ManifestCommand>>;
-}
-
-export interface ManifestCommand {
-  readonly aliases: readonly string[];
-  readonly args: Readonly<Record<string, { readonly required?: boolean }>>;
-  readonly flags: Readonly<Record<string, ManifestFlag>>;
-}
-
-export interface ManifestFlag {
-  readonly type: string;
-  readonly char?: string;
-  readonly env?: string;
-  readonly options?: readonly string[];
-}
-
-/** @param folder of a release, or the top of this project */
-export function readManifest(folder: string): Manifest {
-  return JSON.parse(readFileSync(join(folder, 'oclif.manifest.json'), 'utf8')) as Manifest;
-}
 
 /** Whether a release is `first` or a later one. */
 export function isAtLeast({ release }: Release, first: string): boolean {

@@ -6,7 +6,8 @@ import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { METRICS } from '../../src/base/metrics.js';
 import * as errors from '../../src/base/errors.js';
-import { readManifest, RELEASES, type Manifest } from './releases.js';
+import { readManifest, type Manifest } from '../support/manifest.js';
+import { RELEASES } from './releases.js';
 
 type Errors = typeof errors;
 

@@ -13,6 +13,7 @@ import type { Mode } from '../../src/base/ids.js';
 import { Child, type ChildOptions } from './child.js';
 import { requireBuild } from './dist.js';
 import { freePorts } from './free-ports.js';
+import { readManifest } from './manifest.js';
 import { PATIENCE_MS, until } from './until.js';
 
 export const DCACHE = join(import.meta.dirname, '../../bin/dcache');
@@ -107,8 +108,12 @@ export class ProcessCluster {
 
   /** The command line that starts a node: the same again after it has died. `changed` replaces flags or adds some. */
   startCommand(id: string, changed: NodeFlags = {}): string[] {
-    const flags = { ...this.flagsOf(id), ...this.common, ...changed };
-    return ['node', 'start', ...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value])];
+    const flags = Object.entries({ ...this.flagsOf(id), ...this.common, ...changed });
+    const program = this.programOf(id);
+    // An earlier release gets no flags that it does not know.
+    const known = program === DCACHE ? undefined : readManifest(join(program, '../..')).commands['node:start']?.flags;
+    const given = flags.filter(([flag]) => known === undefined || flag in known);
+    return ['node', 'start', ...given.flatMap(([flag, value]) => [`--${flag}`, value])];
   }
 
   /** Starts a node and waits until it listens. */

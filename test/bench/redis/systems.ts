@@ -50,7 +50,8 @@ export async function startDcache(
   const cluster = new ProcessCluster(shape);
   if (program !== undefined) cluster.programOf = () => program;
   // For an end in a hurry, such as a second Ctrl-C.
-  process.once('exit', () => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 }));
+  const removeFolder = (): void => rmSync(cluster.folder, { recursive: true, force: true, maxRetries: 5 });
+  process.once('exit', removeFolder);
   const ports = await freePorts(shape.nodes);
   try {
     await cluster.plan(...cluster.founders);
@@ -71,7 +72,7 @@ export async function startDcache(
     cluster,
     replicas: 0,
     lastWords: () => cluster.founders.map((id) => `\n${cluster.node(id).tail}`).join(''),
-    stop: () => cluster.stop(),
+    stop: () => cluster.stop().then(() => void process.off('exit', removeFolder)),
   };
 }
 
