@@ -11,8 +11,6 @@ import type {
   ServerUnaryCall,
   ServerWritableStream,
 } from '@grpc/grpc-js';
-import { CAPTURE_STEPS } from '../actors/data/capture.js';
-import type { ScrubProgress, ScrubRun } from '../actors/data/data-plane.js';
 import type { DataPeer } from '../actors/ecc/ports.js';
 import type { RpcServer } from '../actors/rpc-server.js';
 import { assert } from '../base/assert.js';
@@ -22,15 +20,17 @@ import { errorFields, type Logger } from '../base/log.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
 import type { Role } from '../cluster/users/users.js';
-import { type Access, type Identity, AuthContext } from '../service/access.js';
-import { type NodeActivity, visibleTo } from '../reports/activity/node-activity.js';
-import type { Connected } from '../reports/activity/connected-clients.js';
-import type { ClusterAdmin } from '../service/cluster-admin.js';
-import type { ClusterReport, EccNodeReport, NodeReport } from '../reports/cluster-report.js';
+import { ClientLinks } from '../links/forwarding/client-links.js';
 import type { PubSub } from '../links/pubsub/pubsub.js';
+import type { Connected } from '../reports/activity/connected-clients.js';
+import { type NodeActivity, visibleTo } from '../reports/activity/node-activity.js';
+import type { ClusterReport, EccNodeReport, NodeReport } from '../reports/cluster-report.js';
 import { authContextWith } from '../security/basic-login.js';
 import { OPEN_PORT, type PortGuard } from '../security/port-guard.js';
-import { ClientLinks } from '../links/forwarding/client-links.js';
+import { type Access, type Identity, AuthContext } from '../service/access.js';
+import { CAPTURE_STEPS } from '../service/capture-messages.js';
+import type { ClusterAdmin } from '../service/cluster-admin.js';
+import type { ScrubProgress, ScrubRun } from '../service/scrub-run.js';
 import { createGrpcServer } from './channel.js';
 import {
   type AcceptLossRequest,
@@ -60,10 +60,10 @@ import {
   type StatusResponse,
 } from './generated/dcache/v1/cluster.js';
 import { KvDefinition, type SessionResponse } from './generated/dcache/v1/kv.js';
-import { replyMessage, type ReplyMessage, type WireReply, writeReply } from './session/kv-replies.js';
-import { readRequest, type WireRequest } from './session/kv-requests.js';
 import { bindGrpcServer, closeGrpcServer, identityOf } from './server-connections.js';
 import { decodeRequest, serviceDefinition, undecodedDefinition } from './service-definition.js';
+import { replyMessage, type ReplyMessage, type WireReply, writeReply } from './session/kv-replies.js';
+import { readRequest, type WireRequest } from './session/kv-requests.js';
 import { SessionServer } from './session/session-server.js';
 import { toGrpcStatus } from './status.js';
 import { addToolServices } from './tool-services.js';

@@ -1,8 +1,8 @@
 /** Implements the client side of the Scrub call. */
-import type { ScrubProgress } from '../actors/data/data-plane.js';
 import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Dialer } from '../security/dialer.js';
+import type { ScrubProgress } from '../service/scrub-run.js';
 import { openChannel } from './channel.js';
 import { ClusterDefinition } from './generated/dcache/v1/cluster.js';
 import { serviceDefinition } from './service-definition.js';

@@ -3,12 +3,18 @@
  * the Raft leader.
  */
 import type { ControlActor } from '../actors/control/control-actor.js';
-import type { CaptureReply, CaptureRequest } from '../actors/data/capture.js';
-import type { ScrubRun } from '../actors/data/data-plane.js';
 import { noLeaderError } from '../actors/data/request-router.js';
 import type { ActorRef } from '../actors/runtime/actor.js';
+import { DcacheError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { releaseOf } from '../cluster/cluster-version.js';
+import { reportLoss, type GroupLossReport } from '../cluster/loss/loss-report.js';
+import type { MapReport } from '../cluster/map/map-report.js';
+import type { AcceptedLoss } from '../cluster/map/observations.js';
+import { isPersist, PERSIST_CHOICE } from '../cluster/membership/members.js';
 import type { RegistryChange, RegistryEntry } from '../cluster/membership/registry.js';
+import { requireUsers, type UserChange, type Users } from '../cluster/users/users.js';
+import { type Feature, FEATURE_VERSIONS } from '../compat/features.js';
 import {
   acceptLosses,
   acknowledgeLosses,
@@ -24,25 +30,19 @@ import {
   stopCluster,
   setUser,
 } from '../grpc/cluster-client.js';
-import { protectsNodes } from '../security/node-security.js';
-import { checkPassword, hashPassword } from '../security/passwords.js';
-import { DcacheError } from '../base/errors.js';
-import { releaseOf } from '../cluster/cluster-version.js';
-import { type Feature, FEATURE_VERSIONS } from '../compat/features.js';
-import type { AcceptedLoss } from '../cluster/map/observations.js';
-import { reportLoss, type GroupLossReport } from '../cluster/loss/loss-report.js';
-import type { MapReport } from '../cluster/map/map-report.js';
-import { isPersist, PERSIST_CHOICE } from '../cluster/membership/members.js';
-import { requireUsers, type UserChange, type Users } from '../cluster/users/users.js';
-import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
+import { protectsNodes } from '../security/node-security.js';
+import { checkPassword, hashPassword } from '../security/passwords.js';
+import type { CaptureReply, CaptureRequest } from '../service/capture-messages.js';
+import { reportUser, type ClusterAdmin, type UserReport, type UserSetting } from '../service/cluster-admin.js';
+import type { SettingChanges } from '../service/live-settings.js';
 import { NodeRegistry } from '../service/node-registry.js';
+import type { ScrubRun } from '../service/scrub-run.js';
 import { mapOf } from '../service/topology.js';
 import type { ScriptKind } from '../store/scripts.js';
-import { Reports, type ReportDeps } from './reports.js';
-import type { SettingChanges } from '../service/live-settings.js';
 import { checkLimitSuffices } from './least-limit.js';
+import { Reports, type ReportDeps } from './reports.js';
 
 const CHANGE_TIMEOUT_MS = 12_000;
 /** The timeout for another node to accept a restart or stop request. */

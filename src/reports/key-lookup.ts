@@ -1,10 +1,16 @@
 /** Looks up keys for a node's web dashboard: one key with its value, or the keys with a prefix. */
-import type { RpcServer } from '../actors/rpc-server.js';
 import { presentLine, typedKey } from '../base/bytes.js';
 import { pageIn } from '../store/hashes/hash-answers.js';
 import type { KvRequest } from '../store/requests.js';
 import type { AuthContext } from '../service/access.js';
 import type { KvAnswer } from '../service/ask.js';
+import type { NumberedPage } from '../service/numbered-scan.js';
+
+/** The part of the RPC server that lookups use. */
+export interface KeyService {
+  execute(authContext: AuthContext, request: KvRequest, timeoutMs: number, forwarded: boolean): Promise<KvAnswer>;
+  scanFrom(authContext: AuthContext, from: number, prefix: Uint8Array, limit: number): Promise<NumberedPage>;
+}
 
 export interface ShownKey {
   readonly key: string;
@@ -37,9 +43,9 @@ const PAGE = 100;
 const PATIENCE_MS = 1_000;
 
 export class KeyLookup {
-  private readonly service: RpcServer;
+  private readonly service: KeyService;
 
-  constructor(service: RpcServer) {
+  constructor(service: KeyService) {
     this.service = service;
   }
 

@@ -1,15 +1,15 @@
 /** The administrative queries and changes that any node of a cluster offers. node/cluster-admin.ts implements them. */
-import type { CaptureReply, CaptureRequest } from '../actors/data/capture.js';
-import type { ScrubRun } from '../actors/data/data-plane.js';
-import type { AcceptedLoss } from '../cluster/map/observations.js';
 import type { GroupLossReport } from '../cluster/loss/loss-report.js';
 import type { MapReport } from '../cluster/map/map-report.js';
+import type { AcceptedLoss } from '../cluster/map/observations.js';
 import type { RegistryChange } from '../cluster/membership/registry.js';
 import type { User, UserChange } from '../cluster/users/users.js';
 import type { NodeActivity } from '../reports/activity/node-activity.js';
 import type { ClusterReport, NodeReport } from '../reports/cluster-report.js';
 import type { ScriptKind } from '../store/scripts.js';
+import type { CaptureReply, CaptureRequest } from './capture-messages.js';
 import type { SettingChanges } from './live-settings.js';
+import type { ScrubRun } from './scrub-run.js';
 
 export interface ClusterAdmin {
   nodeReport(): Promise<NodeReport>;

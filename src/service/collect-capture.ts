@@ -2,13 +2,6 @@
  * The collector of a capture (docs/internals/backup.md, I47). It leads all primaries through the steps of
  * actors/data/capture.ts, and copies their segments into a spool. After any failure it discards all cuts and starts again.
  */
-import {
-  type CaptureReply,
-  type CaptureRequest,
-  type CaptureStep,
-  interrupted,
-  type NodeCut,
-} from '../actors/data/capture.js';
 import { assert } from '../base/assert.js';
 import { ByteReader } from '../base/byte-reader.js';
 import { ByteWriter } from '../base/byte-writer.js';
@@ -18,6 +11,13 @@ import { readRegistry, type Registry } from '../cluster/membership/registry.js';
 import type { NumberedDictionary } from '../compression/value-packer.js';
 import { decodeSegments } from '../store/snapshot/cut-segments.js';
 import { type SpooledCut, type SpooledSegment, surveySegment } from '../store/snapshot/spooled-partition.js';
+import {
+  type CaptureReply,
+  type CaptureRequest,
+  type CaptureStep,
+  interrupted,
+  type NodeCut,
+} from './capture-messages.js';
 
 /** Temporary storage for segments. */
 export interface Spool {

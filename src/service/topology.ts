@@ -1,9 +1,16 @@
 /** This module derives the topology for clients from what this node's data plane knows. */
-import type { DataPlane } from '../actors/data/data-plane.js';
 import type { Mode } from '../base/ids.js';
-import { EMPTY_MAP, primaryOf } from '../cluster/map/cluster-map.js';
+import { type ClusterMap, EMPTY_MAP, primaryOf } from '../cluster/map/cluster-map.js';
 import { reportMap, type MapReport } from '../cluster/map/map-report.js';
 import { partitionOfSlot, slotOf } from '../cluster/slots.js';
+import type { ClusterView } from '../cluster/view.js';
+
+/** The cluster state that a data plane has applied. */
+export interface AppliedState {
+  readonly currentView: ClusterView | undefined;
+  readonly map: ClusterMap | undefined;
+  readonly appliedIndex: number;
+}
 
 /** Describes where a client can send its requests. Addresses are the host:port of client ports. */
 export interface Topology {
@@ -29,14 +36,11 @@ export interface Topology {
 }
 
 /** Returns the map as the plane has applied it. It has no groups in raft mode, or before they are created. */
-export function mapOf({ map, appliedIndex }: DataPlane): MapReport {
+export function mapOf({ map, appliedIndex }: AppliedState): MapReport {
   return reportMap(map ?? EMPTY_MAP, map === undefined ? 0 : appliedIndex);
 }
 
-export function topologyOf(
-  mode: Mode,
-  { currentView, map, appliedIndex }: Pick<DataPlane, 'currentView' | 'map' | 'appliedIndex'>,
-): Topology {
+export function topologyOf(mode: Mode, { currentView, map, appliedIndex }: AppliedState): Topology {
   const members = currentView?.members ?? [];
   const addresses = new Map(members.map(({ nodeId, clientAddress }) => [nodeId, clientAddress]));
   const { k, groups } = map ?? EMPTY_MAP;

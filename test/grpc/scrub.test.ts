@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { ScrubProgress } from '../../src/actors/data/data-plane.js';
-import { scrubNode } from '../../src/grpc/scrub-client.js';
 import { DcacheError } from '../../src/base/errors.js';
+import { scrubNode } from '../../src/grpc/scrub-client.js';
+import type { ScrubProgress } from '../../src/service/scrub-run.js';
 import { FakeNode } from '../support/fake-node.js';
 
 const PROGRESS = { stripes: 10, stripesDone: 4, shards: 7, bytes: 4096, mended: 1, unmended: 0, unchecked: 2 };

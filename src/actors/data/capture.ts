@@ -8,39 +8,19 @@ import { asDcacheError, DcacheError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { EMPTY_REGISTRY, type Registry, writeRegistry } from '../../cluster/membership/registry.js';
 import type { NumberedDictionary, ValuePacker } from '../../compression/value-packer.js';
+import {
+  CAPTURE_STEPS,
+  type CaptureReply,
+  type CaptureRequest,
+  type CaptureStep,
+  interrupted,
+  type NodeCut,
+} from '../../service/capture-messages.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
 import { CutSegments } from '../../store/snapshot/cut-segments.js';
 import type { PartitionCut } from '../../store/snapshot/spooled-partition.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import { TransactionGate } from './transaction-gate.js';
-
-/** The steps in their order. `read` repeats, and `release` may come at any time. */
-export const CAPTURE_STEPS = ['open', 'gate', 'settle', 'cut', 'resume', 'read', 'release'] as const;
-export type CaptureStep = (typeof CAPTURE_STEPS)[number];
-
-export interface CaptureRequest {
-  /** Every attempt of a collector has a new id. */
-  readonly id: string;
-  readonly step: CaptureStep;
-  /** How long writes may be paused. */
-  readonly pauseMs: number;
-}
-
-export interface NodeCut {
-  readonly partitions: PartitionCut[];
-  /** Whether no partition has changed between its cut and `resume`. */
-  readonly wasStill: boolean;
-  readonly dictionaries: NumberedDictionary[];
-  /** The encoded registry, which holds the function libraries. */
-  readonly registry: Uint8Array;
-}
-
-export interface CaptureReply {
-  /** The result of `resume`. */
-  readonly cut: NodeCut | undefined;
-  /** The result of `read`, which is empty at the end. It is borrowed until the next step. */
-  readonly segments: Uint8Array;
-}
 
 /** A partition of which this node is primary or, in raft mode, the whole store. */
 export interface PartitionToCut {
@@ -75,10 +55,6 @@ const GATE_PAUSES = 5;
 const DEFER_BATCHES_MS = 2_000;
 const BATCH_BYTES = 480 * 1024;
 const REBUILDS_AT_ONCE = 4;
-
-export function interrupted(why: string): DcacheError {
-  return new DcacheError('WRONG_NODE', why);
-}
 
 /** Makes the collector wait at `open`, where it pauses no writes. */
 export function batchInProgress(): DcacheError {

@@ -6,6 +6,7 @@ import type { DcacheError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map/cluster-map.js';
 import type { ClusterView } from '../../cluster/view.js';
 import type { TransferReport } from '../../recovery/transfer-watch.js';
+import type { ScrubRun } from '../../service/scrub-run.js';
 import type { Caller, KvReply, KvRequest } from '../../store/requests.js';
 import type { FastRequest } from '../../store/scripts.js';
 import type { SegmentStore } from '../../store/segments/segment-store.js';
@@ -78,26 +79,6 @@ export interface DataPlane {
   readonly map: ClusterMap | undefined;
   /** The ecc-mode report, rebuilt on every access. Undefined in raft mode. */
   readonly ecc: EccReport | undefined;
-}
-
-/** The progress and findings of a scrub. */
-export interface ScrubProgress {
-  /** The number of stripes in this node's groups of which it held a shard when the scrub began. */
-  readonly stripes: number;
-  readonly stripesDone: number;
-  /** The number of segments and parity shards examined, and the bytes read for that. */
-  readonly shards: number;
-  readonly bytes: number;
-  /** The numbers of shards that were repaired, that are still damaged or missing, and that could not be checked. */
-  readonly mended: number;
-  readonly unmended: number;
-  readonly unchecked: number;
-}
-
-export interface ScrubRun {
-  readonly progress: ScrubProgress;
-  /** Resolves with the result, or with the partial result if the node stops first. */
-  readonly done: Promise<ScrubProgress>;
 }
 
 export interface DataStats {

@@ -6,7 +6,7 @@
  */
 import { errorFields, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
-import type { ScrubProgress, ScrubRun } from '../data/data-plane.js';
+import type { ScrubProgress, ScrubRun } from '../../service/scrub-run.js';
 import type { Scheduler } from '../runtime/scheduler.js';
 import type { Finding, StripeFindings } from './stripe-check.js';
 

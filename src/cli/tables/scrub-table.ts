@@ -1,7 +1,7 @@
 /** Formats the results of a cluster scrub for display: a table of nodes and a one-sentence summary. */
-import type { ScrubProgress } from '../../actors/data/data-plane.js';
-import { plainTable, type Cell } from './tables.js';
 import { presentBytes } from '../../base/amounts.js';
+import type { ScrubProgress } from '../../service/scrub-run.js';
+import { plainTable, type Cell } from './tables.js';
 
 export interface ScrubbedNode {
   readonly nodeId: string;

@@ -3,7 +3,6 @@ import { assert } from '../../base/assert.js';
 import { EMPTY_BYTES, toLatin1 } from '../../base/bytes.js';
 import { shownName } from '../../store/databases.js';
 import type { LargeValue } from '../../store/segments/largest-values.js';
-import type { AuthContext } from '../../service/access.js';
 import { totalResidentBytes } from '../resident.js';
 import type { ClusterEvent } from './cluster-events.js';
 import type { ConnectedClients } from './connected-clients.js';
@@ -238,11 +237,16 @@ export function slowestFirst(nodes: readonly NodeActivity[]): readonly (SlowRequ
     .sort((a, b) => b.atMs - a.atMs);
 }
 
+/** The part of a user's `AuthContext` that omits the keys which it may not read. */
+export interface KeyFilter {
+  visible<Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[];
+}
+
 /**
  * Filters a node's activity for a user, who sees all figures but only the keys that it may read.
  * @param authContext Undefined while the users are not yet known.
  */
-export function visibleTo(authContext: AuthContext | undefined, activity: NodeActivity): NodeActivity {
+export function visibleTo(authContext: KeyFilter | undefined, activity: NodeActivity): NodeActivity {
   const { slow, busiest, spanning, largest, evicted } = activity;
   const known = new Set(authContext?.visible(slow));
   const visible = <Entry extends { readonly key: Uint8Array }>(entries: readonly Entry[]): readonly Entry[] =>

@@ -4,9 +4,9 @@
  */
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { ScrubProgress } from '../../../src/actors/data/data-plane.js';
 import { bytesEqual } from '../../../src/base/bytes.js';
 import { DcacheError } from '../../../src/base/errors.js';
+import type { ScrubProgress } from '../../../src/service/scrub-run.js';
 import { ALWAYS, FOREVER, type KvRequest } from '../../../src/store/requests.js';
 import { applyAll, life, newMap } from '../../cluster/some-maps.js';
 import { VirtualNodes } from '../ecc/virtual-nodes.js';

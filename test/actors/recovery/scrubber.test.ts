@@ -2,9 +2,9 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Scrubber } from '../../../src/actors/recovery/scrubber.js';
 import type { Finding } from '../../../src/actors/recovery/stripe-check.js';
-import type { ScrubProgress } from '../../../src/actors/data/data-plane.js';
 import { NULL_LOGGER } from '../../../src/base/log.js';
 import { NULL_METRICS } from '../../../src/base/metrics.js';
+import type { ScrubProgress } from '../../../src/service/scrub-run.js';
 import { VirtualScheduler } from '../../support/virtual-scheduler.js';
 
 let scheduler: VirtualScheduler;

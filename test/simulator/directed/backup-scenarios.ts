@@ -1,8 +1,8 @@
 /** Forces writes and failures between the steps of a capture (docs/internals/backup.md). */
-import type { CaptureRequest } from '../../../src/actors/data/capture.js';
 import { DcacheError } from '../../../src/base/errors.js';
 import { Prng } from '../../../src/base/prng.js';
 import { SpooledCapture } from '../../../src/redis/backup/spooled-capture.js';
+import type { CaptureRequest } from '../../../src/service/capture-messages.js';
 import { collectCapture } from '../../../src/service/collect-capture.js';
 import { memorySpool, stringsIn } from '../../support/memory-spool.js';
 import { ECC } from './calm-parameters.js';

@@ -4,7 +4,6 @@
  */
 import { leasePublisher, leaseReader, newLeaseMemory } from '../../../src/actors/control/ecc/lease-memory.js';
 import type { ControlEvent } from '../../../src/actors/control/events.js';
-import type { CaptureReply, CaptureRequest } from '../../../src/actors/data/capture.js';
 import { WorkingMemory } from '../../../src/actors/data/working-memory.js';
 import type { Checkpoints } from '../../../src/actors/ecc/disk/checkpoints.js';
 import type { Holdable } from '../../../src/actors/ecc/partition/near-holds.js';
@@ -21,6 +20,7 @@ import type { ErasureCodec } from '../../../src/erasure/erasure-codec.js';
 import { bondTo } from '../../../src/grpc/cluster-bond.js';
 import { runRebuild, type RebuildJob } from '../../../src/recovery/rebuild-plan.js';
 import { GroupReplica } from '../../../src/replication/group-replica.js';
+import type { CaptureReply, CaptureRequest } from '../../../src/service/capture-messages.js';
 import { seedOfCluster, SipKeyHash } from '../../../src/store/index/key-hash.js';
 import type { Caller, KvReply, KvRequest } from '../../../src/store/requests.js';
 import type { FastRequest } from '../../../src/store/scripts.js';

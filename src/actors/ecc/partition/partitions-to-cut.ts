@@ -1,6 +1,7 @@
 /** Presents the partitions of which this node is primary to a capture (data/capture.ts). */
 import { LIMITS } from '../../../base/limits.js';
-import { batchInProgress, interrupted, type PartitionToCut } from '../../data/capture.js';
+import { interrupted } from '../../../service/capture-messages.js';
+import { batchInProgress, type PartitionToCut } from '../../data/capture.js';
 import type { LocalGroup } from '../local-group.js';
 import type { PartitionRoutes } from '../transactions/transaction-deps.js';
 

@@ -1,12 +1,12 @@
-import type { ScrubProgress } from '../../../actors/data/data-plane.js';
-import type { NodeReport } from '../../../reports/cluster-report.js';
-import { scrubNode } from '../../../grpc/scrub-client.js';
 import { asDcacheError, EXIT_DATA, EXIT_UNAVAILABLE } from '../../../base/errors.js';
 import { isBack } from '../../../cluster/redundancy.js';
+import { scrubNode } from '../../../grpc/scrub-client.js';
+import type { NodeReport } from '../../../reports/cluster-report.js';
+import type { ScrubProgress } from '../../../service/scrub-run.js';
 import { BaseCommand, connectionFlags } from '../../base-command.js';
 import { dialerOf } from '../../flags/credentials.js';
-import { fetchReport } from '../../report-source.js';
 import { startProgress } from '../../output/progress.js';
+import { fetchReport } from '../../report-source.js';
 import { scrubTable, totalOf, verdictOf, type ScrubbedNode } from '../../tables/scrub-table.js';
 
 /** The total of the progress bar. */

@@ -1,0 +1,36 @@
+/** Defines the messages between the collector of a backup and the nodes (docs/internals/backup.md). */
+import { DcacheError } from '../base/errors.js';
+import type { NumberedDictionary } from '../compression/value-packer.js';
+import type { PartitionCut } from '../store/snapshot/spooled-partition.js';
+
+/** The steps in their order. `read` repeats, and `release` may come at any time. */
+export const CAPTURE_STEPS = ['open', 'gate', 'settle', 'cut', 'resume', 'read', 'release'] as const;
+export type CaptureStep = (typeof CAPTURE_STEPS)[number];
+
+export interface CaptureRequest {
+  /** Every attempt of a collector has a new id. */
+  readonly id: string;
+  readonly step: CaptureStep;
+  /** How long writes may be paused. */
+  readonly pauseMs: number;
+}
+
+export interface NodeCut {
+  readonly partitions: PartitionCut[];
+  /** Whether no partition has changed between its cut and `resume`. */
+  readonly wasStill: boolean;
+  readonly dictionaries: NumberedDictionary[];
+  /** The encoded registry, which holds the function libraries. */
+  readonly registry: Uint8Array;
+}
+
+export interface CaptureReply {
+  /** The result of `resume`. */
+  readonly cut: NodeCut | undefined;
+  /** The result of `read`, which is empty at the end. It is borrowed until the next step. */
+  readonly segments: Uint8Array;
+}
+
+export function interrupted(why: string): DcacheError {
+  return new DcacheError('WRONG_NODE', why);
+}
