@@ -180,7 +180,7 @@ export class HeartbeatMonitor {
       group === undefined ? map === before : map.groups[group] === before.groups[group],
     );
     for (const { type: command, index: at } of idle) {
-      // A defect of the planner, who would ask for the same again and again; the next tick is soon enough.
+      // The planner has a defect and would repeat the command, so it waits for the next tick.
       this.deps.logger.error({ command, index: at }, 'a planned change had no effect');
     }
     if (idle.length === 0) this.maybePropose();
@@ -214,7 +214,7 @@ export class HeartbeatMonitor {
     if (!isCaughtUp() || this.proposed.some(({ group }) => group === undefined)) return;
     for (const command of this.observer.plan(scheduler.nowMs(), this.groupsInProgress)) {
       const result = raft.propose(encodeMapCommand(command));
-      if (result.type !== 'appended') return; // leadership is being handed over; planned again with the next tick
+      if (result.type !== 'appended') return; // Leadership is being transferred. The next tick plans again.
       const group = 'group' in command ? command.group : undefined;
       const { index } = result;
       const why = command.type === 'begin-move' ? this.observer.moveReason(command, scheduler.nowMs()) : undefined;

@@ -79,7 +79,7 @@ export class Recovery implements Rebuilder {
       onGivenUp: (position: number, segment: Segment) => this.sweep.onGivenUp(position, segment),
       onRebuilt: () => metrics.counter('rebuilds', { result: 'done' }).add(),
       hopeless: (): DcacheError | undefined => troubles.withoutShards(id),
-      // While a holder stays away, or refills, its segments may take what is free: they are wanted again.
+      // While a holder is down or resyncing, its segments will be needed again and may use all free memory.
       cacheBytes: () => (this.background.isInProgress || this.actsForLearner(led) ? Infinity : REBUILT_BYTES),
     });
     const check = new StripeCheck({
@@ -162,7 +162,7 @@ export class Recovery implements Rebuilder {
     if (segment !== undefined) this.reads.cache.awaited.add(segment);
     this.rebuild(position, [number], 'patient')
       .then(
-        // At once: where memory is short the segment may be dropped again in the next turn.
+        // Waiters resume now, because under memory pressure the segment may be dropped in the next iteration.
         () => this.deps.pump(),
         (error: unknown) => this.deps.logger.warn({ position, number, ...errorFields(error) }, 'a rebuild failed'),
       )

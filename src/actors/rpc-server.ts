@@ -180,7 +180,7 @@ export class RpcServer {
       const again = (): void => this.ask(authContext, request, timeoutMs, forwarded, caller);
       return this.onceCaughtUp(again, caller, requestTimeout(timeoutMs), 0);
     }
-    // Who forwards it has seen that the cluster knows it.
+    // The forwarding node has already checked the cluster version.
     if (!forwarded && !this.gate.isOpen && this.gate.isTooNew(request)) {
       const again = (known: KvRequest): void => this.ask(authContext, known, timeoutMs, forwarded, caller);
       return this.gate.divert(authContext, request, caller, again, (part) =>
@@ -193,7 +193,7 @@ export class RpcServer {
     if (this.refuses(authContext, request, caller)) return;
     const current = this.inCurrentForm(request);
     const asked = this.outcomes.begin(current, caller, forwarded ? undefined : authContext.slowLogAddress, 0);
-    // Between nodes, cursors travel as the data plane has them.
+    // Cursors between nodes are not sealed.
     if (request.type === 'scan' && !forwarded) this.scan(request, requestTimeout(timeoutMs), asked, authContext);
     else this.plane.ask(current, requestTimeout(timeoutMs), forwarded, asked);
   }
@@ -312,7 +312,7 @@ export class RpcServer {
     const [first, ...others] = keys;
     if (first === undefined || others.length === 0) return true;
     const slot = slotOf(first);
-    // In raft mode all keys are together. The mode is looked up last: that takes longer.
+    // In raft mode all keys are in one store. The mode is checked last, because that is slower.
     return others.every((key) => slotOf(key) === slot) || this.topology.current.mode === 'raft';
   }
 
@@ -415,7 +415,7 @@ function isFitFor(authContext: AuthContext, request: KvRequest): boolean {
     checkRequest(request);
     return true;
   } catch {
-    return false; // whoever asks it the usual way is told why
+    return false; // The slow path reports the reason.
   }
 }
 

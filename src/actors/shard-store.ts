@@ -170,7 +170,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
   private serve(name: PartitionName, pending: PendingRequest): boolean {
     const service = this.groups?.groups.get(name.group)?.services[name.position];
     if (service === undefined) return false;
-    // Not `guarded`: a function for each request costs more than all of this.
+    // `guarded` would allocate a closure for each request, which costs more than this whole path.
     if (this.stopped) return true;
     try {
       service.execute(pending);
@@ -361,7 +361,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         if (message.type === 'append' && message.entries.length > 0) this.appends++;
         const group = groups?.groups.get(message.group);
         if (group !== undefined) group.onMessage(from, message, nowMs);
-        // The sender's map is newer, or older, than the one here.
+        // The sender's map differs from this node's.
         else if (groups !== undefined) deps.metrics.counter('misdirected', {}).add();
       }
     } catch (error) {
@@ -396,7 +396,7 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       case 'connection-refused':
       case 'discovery':
       case 'unreachable':
-        return; // handled by the node
+        return; // The node handles it.
       case 'obstacle':
         return this.router.onObstacle(event.message);
       case 'committed':
@@ -420,14 +420,14 @@ export class ShardStore implements DataPlane, DataLinkHandler {
         void this.mapLog.cut();
         return;
       case 'users':
-        return; // of those who let requests in
+        return; // The listeners handle it.
       case 'dictionaries':
         return this.compression.onDictionaries(event.index, event.dictionaries);
       case 'proposed':
       case 'not-proposed':
       case 'read-ready':
       case 'read-refused':
-        return; // this side proposes nothing and asks nothing
+        return; // The shard store makes no proposals and no reads.
       default:
         assertNever(event, 'control event');
     }
@@ -445,9 +445,9 @@ export class ShardStore implements DataPlane, DataLinkHandler {
       this.maybeOpenGroups();
     }
     if (hasChanged || !this.restoredImages.isSettled) this.groups?.onMap(map, index);
-    // Not before: groups take their roles one after the other, and a report in between must not count for this map.
+    // Groups take their roles one by one, and a report in between must not count for this map.
     this.mapLog.onMap(index);
-    // What this node has led until now may need what is dropped since.
+    // This comes last, because this node's former partitions may need dictionaries that have been dropped since.
     this.compression.onApplied(index);
     this.lease.onMapApplied(index);
     if (hasChanged) this.checkpoints?.step();

@@ -48,7 +48,7 @@ export function durationMs(text: string): number | undefined {
   let last = -1;
   for (const [, number, name = ''] of typed.matchAll(/(\d+(?:\.\d+)?) ?([a-z]+)/g)) {
     const place = UNITS.findIndex(([names]) => names.test(name));
-    if (place <= last) return undefined; // no unit, or one that is there already
+    if (place <= last) return undefined; // The unit is unknown or repeated.
     last = place;
     ms += Number(number) * (UNITS[place]?.[1] ?? 0);
   }

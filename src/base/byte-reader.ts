@@ -20,7 +20,7 @@ export class ByteReader {
   constructor(bytes: Uint8Array, from = 0, to = bytes.length) {
     this.position = from;
     this.limit = Math.min(to, bytes.length);
-    // A Buffer would hand out Buffers, whose slice() does not copy.
+    // The views of a Buffer are Buffers, whose `slice()` does not copy.
     this.bytes =
       bytes.constructor === Uint8Array ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
   }
@@ -63,7 +63,7 @@ export class ByteReader {
     const { bytes, position } = this;
     if (position + 4 > this.limit) throw this.tooShort(4);
     this.position += 4;
-    // Not through `raw`: a view costs more than all of this, and entries are full of tags and locations.
+    // `raw` would allocate a view, which costs more than this, and entries are full of tags and locations.
     const low = (bytes[position] ?? 0) | ((bytes[position + 1] ?? 0) << 8);
     return low | ((bytes[position + 2] ?? 0) << 16) | ((bytes[position + 3] ?? 0) << 24);
   }

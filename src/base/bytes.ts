@@ -63,7 +63,7 @@ export function toLatin1(bytes: Uint8Array): string {
     for (let i = 0; i < codes.length; i++) codes[i] = bytes[i] ?? 0;
     return String.fromCharCode.apply(undefined, codes);
   }
-  // Not spread: that goes through an iterator, and takes several times as long.
+  // Spreading uses an iterator, and is several times slower.
   if (bytes.length <= CHUNK) return Reflect.apply(String.fromCharCode, undefined, bytes) as string;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }

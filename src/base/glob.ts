@@ -56,7 +56,7 @@ function matchOne(pattern: Uint8Array, p: number, byte: number): number {
     case OPEN:
       return matchClass(pattern, p + 1, byte);
     case BACKSLASH:
-      // At the very end it stands for itself.
+      // A trailing backslash is a literal.
       if (p + 1 < pattern.length) return pattern[p + 1] === byte ? p + 2 : -1;
       return byte === BACKSLASH ? p + 1 : -1;
     default:

@@ -317,7 +317,7 @@ export const LIMITS = {
 
 assert(LIMITS.maxClientMessageBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits its message');
 assert(LIMITS.maxGroupReadBytes < LIMITS.maxDeliveredBytes, 'a full read of a consumer group can be delivered');
-assert(LIMITS.maxDeliveredBytes < LIMITS.maxValueBytes, 'what is delivered fits a message');
+assert(LIMITS.maxDeliveredBytes < LIMITS.maxValueBytes, 'delivered elements fit a message');
 assert(
   LIMITS.maxScriptLargeStringBytes + LIMITS.maxTransactionBytes < LIMITS.maxValueBytes,
   'a script can return the strings that it reads',
@@ -327,17 +327,17 @@ assert(
   LIMITS.valuePieceBytes + LIMITS.maxKeyBytes + KIB <= LIMITS.maxAppendBytes,
   'a piece with its key fits an append',
 );
-assert(LIMITS.maxPieceBytesUnderWay >= LIMITS.valuePieceBytes, 'a piece can be under way');
-assert(LIMITS.maxUncommittedBytes > LIMITS.maxPieceBytesUnderWay, 'pieces under way leave small writes room');
-assert(LIMITS.largeValueBytes <= LIMITS.maxSessionBatchBytes, 'what travels whole does not make a batch much larger');
+assert(LIMITS.maxPieceBytesUnderWay >= LIMITS.valuePieceBytes, 'a piece can be in flight');
+assert(LIMITS.maxUncommittedBytes > LIMITS.maxPieceBytesUnderWay, 'pieces in flight leave capacity for small writes');
+assert(LIMITS.largeValueBytes <= LIMITS.maxSessionBatchBytes, 'an unsplit value does not make a batch much larger');
 assert(LIMITS.maxScanPageBytes <= LIMITS.largeValueBytes, 'a page with a large value has no other entry');
 assert(
   LIMITS.maxRequestBytesInFlight >= LIMITS.workingMemoryBytes + 2 * LIMITS.maxValueBytes + 64 * MIB,
-  'large values that are taken in leave small requests their place',
+  'large values leave capacity for small requests',
 );
 assert(LIMITS.maxPeerMessageBytes >= LIMITS.maxClientMessageBytes, 'an accepted request fits a Raft message');
 assert(LIMITS.maxUncommittedBytes >= LIMITS.maxClientMessageBytes, 'the largest request can be proposed');
-assert(LIMITS.maxMailboxBytes >= LIMITS.maxUncommittedBytes, 'a mailbox holds what may be proposed');
+assert(LIMITS.maxMailboxBytes >= LIMITS.maxUncommittedBytes, 'a mailbox holds all uncommitted proposals');
 assert(LIMITS.maxLogTailBytes >= 8 * LIMITS.maxAppendBytes, 'the log in memory feeds followers that lag a little');
 assert(LIMITS.maxCursorBytes >= LIMITS.maxKeyBytes + 16, 'a cursor holds a key and its marks');
 assert(LIMITS.maxScanLooks >= LIMITS.maxScanPage, 'a full page can be found');
@@ -347,13 +347,13 @@ assert(
   LIMITS.maxUsers * (LIMITS.maxUserPrefixBytes + 2 * KIB) <= LIMITS.maxPeerMessageBytes / 2,
   'the description of a snapshot fits its message',
 );
-assert(LIMITS.maxInflightAppendBytes >= LIMITS.maxAppendBytes, 'a full append can be under way');
+assert(LIMITS.maxInflightAppendBytes >= LIMITS.maxAppendBytes, 'a full append can be in flight');
 assert(
   LIMITS.maxPartitionInflightBytes >= LIMITS.maxPartitionAppendBytes,
-  'a full append of a partition can be under way',
+  'a full append of a partition can be in flight',
 );
-assert(LIMITS.maxLearnerLogBytes >= LIMITS.maxPartitionUncommittedBytes, 'a learner may lag by what is uncommitted');
-assert(LIMITS.maxUndecidedLogBytes < LIMITS.maxLearnerLogBytes, 'a learner decides before its primary gives it up');
+assert(LIMITS.maxLearnerLogBytes >= LIMITS.maxPartitionUncommittedBytes, 'a learner may lag by the uncommitted bytes');
+assert(LIMITS.maxUndecidedLogBytes < LIMITS.maxLearnerLogBytes, 'a learner decides before its primary drops it');
 assert(LIMITS.defaultRequestTimeoutMs <= LIMITS.maxRequestTimeoutMs, 'the default deadline is allowed');
 assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions < 31, 'a set of positions fits the bits of an integer');
 assert(LIMITS.maxDataPositions + LIMITS.maxParityPositions <= LIMITS.maxNodes, 'a group fits its cluster');
@@ -365,15 +365,15 @@ assert(
 );
 assert(LIMITS.maxLargeChangeBytes < LIMITS.maxValueBytes, 'a write of large elements fits a client message');
 assert(LIMITS.maxEntryBytes >= 4 * LIMITS.maxKeyBytes, 'an entry holds records of the longest key');
-assert(LIMITS.maxDataFrameBytes <= LIMITS.maxDataMessageBytes, 'the largest frame is one of a single message');
+assert(LIMITS.maxDataFrameBytes <= LIMITS.maxDataMessageBytes, 'the largest frame holds a single message');
 assert(LIMITS.maxLinkBacklogBytes >= 2 * LIMITS.maxDataMessageBytes, 'a message can wait behind another');
 assert(
   LIMITS.maxIncomingLinks >= 4 * LIMITS.maxNodes,
-  'every node can connect anew before its old connections are noticed',
+  'every node can reconnect before its old connections are closed',
 );
 assert(
   LIMITS.maxForwardedBytes >= LIMITS.largeValueBytes + LIMITS.maxKeyBytes + KIB,
-  'what is not large fits a forwarding link',
+  'a small value fits a forwarding link',
 );
 assert(
   LIMITS.maxForwardedBytes >= LIMITS.maxScanPageBytes + LIMITS.maxKeyBytes + 32 * LIMITS.maxScanPage,
@@ -383,8 +383,11 @@ assert(
   LIMITS.maxForwardedBytes >= LIMITS.maxTransactionBytes + 64 * LIMITS.maxTransactionRequests + KIB,
   'a transaction, or its answer, fits a forwarding link',
 );
-assert(LIMITS.maxForwardBacklogBytes < LIMITS.maxLinkBacklogBytes, 'a forwarding link refuses before it is given up');
-assert(LIMITS.maxForwardsUnderWay < LIMITS.maxRequestsInFlight, 'one node leaves others their places');
+assert(
+  LIMITS.maxForwardBacklogBytes < LIMITS.maxLinkBacklogBytes,
+  'a forwarding link refuses requests before it is closed',
+);
+assert(LIMITS.maxForwardsUnderWay < LIMITS.maxRequestsInFlight, 'one node cannot use all request slots');
 assert(LIMITS.maxRedisRequestBytes >= LIMITS.maxValueBytes + LIMITS.maxKeyBytes + KIB, 'a value fits a SET');
 assert(LIMITS.maxRedisRequestBytes > LIMITS.maxAtomicBytes, 'the largest atomic command can be received');
 assert(LIMITS.maxRedisArguments > 2 * LIMITS.maxAtomicItems, 'MSET can name the maximum number of keys');
@@ -393,4 +396,4 @@ assert(
   LIMITS.maxRequestBytesInFlight > LIMITS.maxAtomicBytes + LIMITS.workingMemoryBytes / 2,
   'the largest batch is accepted',
 );
-assert(LIMITS.maxRedisRequestsInFlight < LIMITS.maxRequestsInFlight, 'Redis clients leave others their places');
+assert(LIMITS.maxRedisRequestsInFlight < LIMITS.maxRequestsInFlight, 'Redis clients cannot use all request slots');

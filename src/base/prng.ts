@@ -22,7 +22,7 @@ export class Prng {
     };
     this.a = next();
     this.b = next();
-    // Not into `state`, which would fold 2^53 seeds onto 2^32 streams.
+    // Mixing this into `state` would fold 2^53 seeds onto 2^32 streams.
     this.c = (next() ^ Math.floor(seed / 2 ** 32)) >>> 0;
     for (let i = 0; i < 12; i++) this.uint32();
   }

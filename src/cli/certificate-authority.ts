@@ -1,5 +1,5 @@
 /** Creates certificates for a cluster: a private CA, and the node and client certificates that it signs. */
-import 'reflect-metadata'; // asked for by the next one
+import 'reflect-metadata'; // The next import requires this one.
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
@@ -74,7 +74,7 @@ export async function signedBy(authority: CertificateAndKey, request: Certificat
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
       new ExtendedKeyUsageExtension(uses),
-      // Tells apart authorities that have the same name.
+      // This distinguishes CAs that have the same name.
       await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
       ...(names.length === 0 ? [] : [new SubjectAlternativeNameExtension(names)]),
     ],

@@ -67,7 +67,7 @@ function isUsageError(error: unknown): error is Error {
 function usageError(error: Error): DcacheError {
   const message = stripVTControlCharacters(error.message)
     .replace(/\nSee more help with --help$/, '')
-    .replace(/(\w:\/\/)\S+@/g, '$1...@'); // an address may hold a password
+    .replace(/(\w:\/\/)\S+@/g, '$1...@'); // An address may contain a password.
   return new DcacheError('INVALID_ARGUMENT', `${message}\nSee: ${commandLine()} --help`, { cause: error });
 }
 

@@ -9,7 +9,7 @@ import { noSuchCommand } from './hints/command-suggestions.js';
 import { asOclifTakesIt } from './flags/typed-arguments.js';
 import { watchTerminal } from '../system/terminal.js';
 
-// Where NODE_ENV is "test" or "development", oclif would look for sources to compile, and load the whole compiler for it where there is one.
+// If NODE_ENV is "test" or "development", oclif would look for sources and load the TypeScript compiler.
 settings.enableAutoTranspile = false;
 
 const VARIABLES = 'Flags can be set as environment variables: --ttl as DCACHE_TTL.\n';

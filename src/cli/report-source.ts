@@ -99,7 +99,7 @@ export class ReportSource {
     if (this.patienceMs <= this.timeoutMs || this.unsafe !== undefined) return undefined;
     const answers = this.addresses.map(async (address) => {
       const report = await this.ask(address, this.patienceMs);
-      // Promise.any takes the first that has one.
+      // `Promise.any` skips rejections.
       if (report === undefined) throw new SilentNode(address);
       return { report, address };
     });

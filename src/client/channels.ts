@@ -42,7 +42,7 @@ export function listenerOf(
         take(Uint8Array.from(message.data), Buffer.from(message.channel).toString());
       } catch (error) {
         if (error instanceof DcacheError) return onMissed(error);
-        // It is the program's: other listeners are not to suffer from it.
+        // The application's error must not affect other listeners.
         queueMicrotask(() => {
           throw error;
         });

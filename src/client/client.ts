@@ -93,14 +93,15 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
         try {
           listener(loss);
         } catch (error) {
-          // It is the program's, as if the listener had been called by itself: neither the client nor other listeners are to suffer from it.
+          // The application's error is thrown as an uncaught exception, so that it affects neither the client nor other
+          // listeners.
           queueMicrotask(() => {
             throw error;
           });
         }
       }
     });
-    // Without a codec there is nothing to infer V from, so that it is its default, string.
+    // Without a codec, V cannot be inferred and defaults to string.
     this.codec = options.codec ?? (stringCodec as unknown as Codec<V>);
     const coder = { encode: (value: V) => this.encode(value), decode: (bytes: Uint8Array) => this.decode(bytes) };
     this.computed = new GetOrSet(this.requester, coder);
@@ -258,7 +259,7 @@ export class DcacheClient<V = string, Json = IfAnyJson<V>> {
     const request = { type: 'expire', key: encodeKey(key), lifetime: { type: 'ttl', ttlMs } } as const;
     const conditions = options.onlyIf === undefined ? {} : { conditions: [options.onlyIf] };
     const { applied, changed } = await this.requester.execute({ ...request, ...conditions }, options);
-    // Nodes of release 0.1.0 tell only whether the end is another one now.
+    // Nodes of release 0.1.0 report only whether the expiry time has changed.
     return applied || changed;
   }
 

@@ -83,7 +83,7 @@ export class Connections {
     if (primary === undefined || primary === this.home || this.isSuspect(primary)) return home;
     const session = this.sessionTo(primary);
     if (session.isConnected || !home.isConnected) return session;
-    // Connecting to a process that has just been started takes longer than the way through another node.
+    // Connecting to a process that has just started takes longer than forwarding through another node.
     void this.prepare(session);
     return home;
   }
@@ -94,7 +94,7 @@ export class Connections {
   moveOn(failed: NodeClient): void {
     const { address } = failed;
     this.failures.set(address, { atMs: nowMs(), count: (this.failures.get(address)?.count ?? 0) + 1 });
-    if (this.sessions.get(address) !== failed) return; // another request has already replaced the session
+    if (this.sessions.get(address) !== failed) return; // Another request has already replaced the session.
     this.retire(failed);
     if (this.home === address) this.home = this.nextAfter(address);
   }

@@ -14,7 +14,7 @@ export async function countDatabases(client: DcacheClient<Buffer>): Promise<read
 /** Yields all keys whose names have the prefix, database by database, in the store's form. */
 export async function* scanDatabases(client: DcacheClient<Buffer>, prefix: Uint8Array): AsyncGenerator<ItemOrHash> {
   for (const [database, count] of (await countDatabases(client)).entries()) {
-    // What is set in database 0 meanwhile may be there.
+    // Keys may have been set in database 0 meanwhile.
     if (count > 0 || database === 0) yield* scanWithHashes(client, { prefix: Buffer.from(keyIn(database, prefix)) });
   }
 }

@@ -101,7 +101,7 @@ export class GetOrSet<V> {
     const others = this.computations.get(name) ?? [];
     others.push(computation);
     this.computations.set(name, others);
-    // Nobody knows any more what has become of it.
+    // The oldest computation is assumed to be lost.
     if (others.length > MOST_A_KEY) this.forget(name, others[0]);
     const made = this.make(wanted, computation);
     const { signal } = wanted.call;
@@ -158,7 +158,7 @@ export class GetOrSet<V> {
     const cached = await this.ask({ type: 'get', key, notesMiss: true }, rest);
     if (cached !== undefined && cached.value !== null) return this.found(cached.value);
     const value = await produce();
-    // Whoever cannot be asked is not waited for a second time.
+    // A cluster that could not be read is not asked to store the value.
     if (cached === undefined) return { value };
     if (computation.isOutdated) {
       const newer = await this.ask({ type: 'get', key }, rest);
@@ -211,7 +211,7 @@ export class GetOrSet<V> {
         forgetSignal?.();
         computation.waiting.delete(end);
         if ('value' in made) resolve(made.value);
-        // Whatever it is that `produce` has thrown.
+        // `produce` may have thrown any value.
         // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors
         else reject(made.error);
       };

@@ -80,7 +80,7 @@ export class CallTime<Options extends CallOptions> {
   /** Sends one of the requests. Rejects without sending it if the deadline has passed. */
   async run<Result>(request: (options: Options | undefined) => Promise<Result>): Promise<Result> {
     const leftMs = this.endMs - this.now();
-    // A time that is none is refused with the request.
+    // An invalid timeout is rejected with the request.
     if (leftMs <= 0 && this.timeoutMs > 0) {
       throw new DcacheError('UNREACHABLE', `not sent: the call has used up its ${this.timeoutMs} ms`);
     }

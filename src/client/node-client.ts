@@ -146,7 +146,7 @@ export class NodeClient {
       },
       onFailure: (error) => {
         this.onLinkAnswered(asked, bytes);
-        // The link has broken before the node could do it.
+        // The link failed before the node could execute the request.
         if (error.code === 'UNREACHABLE') this.askBySession(asked);
         else asked.reject(error);
       },
@@ -174,7 +174,7 @@ export class NodeClient {
     this.backoff.reset();
     if ((this.link?.inProgress ?? 0) > 0) return;
     this.linkUsedAt = Date.now();
-    // In a turn of its own: of several that fail together, the others come first.
+    // Requests that failed together are resent first.
     if (this.held.length > 0) queueMicrotask(() => this.release());
   }
 

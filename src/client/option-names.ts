@@ -79,7 +79,7 @@ const CLIENT_CALLED_ELSEWHERE: readonly (readonly [names: string, here: string])
  */
 export function checkCallOptions(type: KvRequest['type'], options: unknown): void {
   if (typeof options !== 'object' || options === null) {
-    // keys.map(cache.get, cache) hands over the place of each key.
+    // `keys.map(cache.get, cache)` passes the index of each key.
     if (options === undefined || (typeof options === 'number' && !isStoring(type))) return;
     const example =
       typeof options === 'function' ? 'the method returns a promise' : 'options are named, like { ttlMs: 1000 }';

@@ -93,7 +93,7 @@ export class Requester {
         this.sendInTurn({ request, timeoutMs, startedAtMs, signal }).then(onReply, onFailed);
         return;
       }
-      // Nearly always once is enough: what further tries need is made for those that need it.
+      // The first attempt nearly always succeeds, so the state for retries is created lazily.
       const session = this.connections.sessionFor(request);
       session.send(request, timeoutMs, signal, onReply, (error) => {
         this.tryAgainInTurn({ request, timeoutMs, startedAtMs, signal }, session, error).then(onReply, onFailed);

@@ -117,7 +117,7 @@ export class Transaction<V, Results extends readonly unknown[] = [], Json = IfAn
       throw new DcacheError('INVALID_ARGUMENT', `a transaction has 1 to ${LIMITS.maxTransactionRequests} steps`);
     const request = { type: 'transaction', key, unchanged, requests } as const;
     const { replies } = await this.parts.requester.execute(request, options);
-    // One for each step, by how they were added.
+    // The replies are in the order of the steps.
     return replies?.map((reply, i) => resultOf(reply, steps[i])) as unknown as Results | undefined;
   }
 

@@ -111,7 +111,7 @@ export function planClusterVersion(
   members: VersionedMembers,
   newestOf: (raftId: number) => number | undefined,
 ): VersionPlan {
-  // A founder that has never told where clients find it was never there.
+  // A founder that has never announced a client address never ran.
   const known = members.list
     .filter(({ clientAddress }) => clientAddress !== '')
     .map(({ raftId, nodeId }) => ({ nodeId, newest: newestOf(raftId) ?? members.version }));

@@ -39,7 +39,7 @@ function reasonAgainst(k: number, m: number, nodes: number): string | undefined 
   if (!Number.isSafeInteger(m) || m < 0) return 'm must be a non-negative integer';
   if (m > maxParityPositions) return `m is at most ${maxParityPositions}`;
   const n = k + m;
-  // Two halves of a split network could otherwise both have the k nodes that it takes to serve.
+  // Both sides of a network partition could otherwise have the k nodes that are needed to serve.
   if (n >= 2 * k) return `k must be a majority of the ${n} nodes: choose m below k`;
   if (n > nodes) return `needs ${n} nodes, there are ${nodes}: add nodes or choose a smaller k or m`;
   return undefined;

@@ -116,7 +116,7 @@ export function defaultGroups(
   perNode = 1,
 ): readonly (readonly NodeId[])[] {
   const n = k + m;
-  assert(nodes.length >= n && new Set(nodes).size === nodes.length, 'a node for every position');
+  assert(nodes.length >= n && new Set(nodes).size === nodes.length, 'every position has a node');
   const once = nodes.map((_, group) => [...nodes.slice(group), ...nodes.slice(0, group)].slice(0, n));
   return Array.from({ length: perNode }, () => once).flat();
 }

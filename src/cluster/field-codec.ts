@@ -59,7 +59,7 @@ export function writeList<T>(writer: ByteWriter, list: readonly T[], write: (ite
 
 export function readList<T>(reader: ByteReader, read: () => T): T[] {
   const count = reader.varint();
-  // Every item takes at least a byte: a wrong count is found before memory is taken for it.
+  // Every item takes at least a byte, so a wrong count is detected before any allocation.
   if (count > reader.remaining) throw new MalformedBytes(`a list of ${count} in ${reader.remaining} bytes`);
   return Array.from({ length: count }, read);
 }

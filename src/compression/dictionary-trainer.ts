@@ -210,7 +210,7 @@ function choose(pieces: readonly Piece[], grams: GramTable, mostBytes: number): 
   for (let best = queue.take(); best !== undefined && best.worth > 0; best = queue.take()) {
     const { piece } = best;
     const worth = worthOf(piece, grams);
-    // Others have been chosen since: it may not be the best any more.
+    // Its score may have fallen, because other candidates have been chosen since.
     if (worth < queue.largest) {
       queue.add({ piece, worth });
       continue;

@@ -126,7 +126,7 @@ export function writeBlock(
       at += misses++ >>> PATIENCE_BITS;
       continue;
     }
-    // What was passed over may belong to the match.
+    // The match may extend backwards over skipped bytes.
     let from = at - offset;
     while (
       at > anchor &&
@@ -222,5 +222,5 @@ export function readBlock(
       cursor += matched;
     } else for (const last = cursor + matched; cursor < last;) target[cursor++] = target[from++]!;
   }
-  throw new MalformedBytes('a packed value that is none');
+  throw new MalformedBytes('the compressed value is malformed');
 }

@@ -89,9 +89,7 @@ export class ValuePacker {
   unpack(bytes: Uint8Array, start: number, end: number): Uint8Array<ArrayBuffer> {
     const dictionary = this.dictionaries.get(readVarint(bytes, start));
     if (dictionary === undefined) {
-      throw new InvariantViolation(
-        `dictionary ${readVarint(bytes, start)} is known as long as values are packed with it`,
-      );
+      throw new InvariantViolation(`dictionary ${readVarint(bytes, start)} exists while values are compressed with it`);
     }
     const value = new Uint8Array(packedLength(bytes, start));
     readBlock(bytes, afterVarint(bytes, afterVarint(bytes, start)), end, dictionary, value);
@@ -115,7 +113,7 @@ export function dictionaryOf(bytes: Uint8Array, start: number): number {
  */
 export function packedLength(bytes: Uint8Array, start: number): number {
   const length = readVarint(bytes, afterVarint(bytes, start));
-  if (length > MAX_PACKED_VALUE_BYTES) throw new MalformedBytes(`a packed value of ${length} bytes`);
+  if (length > MAX_PACKED_VALUE_BYTES) throw new MalformedBytes(`a compressed value of ${length} bytes`);
   return length;
 }
 
@@ -154,7 +152,7 @@ function readVarint(bytes: Uint8Array, at: number): number {
     value |= (byte & 0x7f) << shift;
     if (byte < 0x80) return value;
   }
-  throw new MalformedBytes('a packed value has no such number');
+  throw new MalformedBytes('a compressed value has an invalid number');
 }
 
 function afterVarint(bytes: Uint8Array, at: number): number {

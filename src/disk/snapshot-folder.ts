@@ -38,7 +38,7 @@ export class SnapshotFolder implements SnapshotFiles {
     const unfinished = join(this.folder, `${randomUUID()}${UNFINISHED}`);
     const nameOf = (checksum: number): string => snapshotName(index, term, checksum);
     try {
-      // Its own entry has to be flushed as well.
+      // A new directory's own entry must be flushed too.
       if ((await mkdir(this.folder, { recursive: true })) !== undefined) await syncFolder(dirname(this.folder));
       return new FileWriter(this.folder, nameOf, unfinished, await open(unfinished, 'wx', 0o600));
     } catch (error) {
@@ -125,7 +125,7 @@ class FileWriter implements SnapshotWriter {
   }
 
   async abort(): Promise<void> {
-    await this.handle.close().catch(() => undefined); // it may be closed already
+    await this.handle.close().catch(() => undefined); // The file may be closed already.
     await rm(this.unfinished, { force: true });
   }
 }

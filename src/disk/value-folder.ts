@@ -82,7 +82,7 @@ export class ValueFolder implements ValueDisk {
   async read<Result>(path: string, decode: (source: ImageSource) => Generator<void, Result>): Promise<Result> {
     const fd = openSync(path, 'r');
     try {
-      // A process that was killed may have left more in the system's memory than a power cut would.
+      // A killed process may have left writes in the page cache that a power failure would lose.
       if (process.platform !== 'win32') fdatasyncSync(fd);
       const steps = decode(new FileSource(fd));
       for (let count = 1; ; count++) {
@@ -172,7 +172,7 @@ export class ValueFolder implements ValueDisk {
   async availableBytes(): Promise<number> {
     const freeBytes = freeBytesIn(await statfs(dirname(this.path)));
     const paths = await this.files();
-    // One may have gone meanwhile.
+    // A file may have been deleted meanwhile.
     const files = await Promise.allSettled(paths.map((path) => stat(path)));
     const own = files.reduce((sum, file) => sum + (file.status === 'fulfilled' ? file.value.size : 0), 0);
     return Math.min(Number.MAX_SAFE_INTEGER, freeBytes + own);
@@ -204,7 +204,7 @@ export class ValueFolder implements ValueDisk {
 
   private inLine(line: number | 'journal', work: () => Promise<void>): Promise<void> {
     const done = (this.lines.get(line) ?? Promise.resolve()).then(work);
-    // Whoever has asked hears of a failure; the next one is tried all the same.
+    // The caller gets the failure, and the next operation still runs.
     this.lines.set(line, Promise.allSettled([done]));
     return done;
   }
@@ -293,7 +293,7 @@ class FileSource implements ImageSource {
       }
       return true;
     } catch (error) {
-      // A bad sector costs what lies in it.
+      // A bad sector loses only its own data.
       if (isMediaError(error)) return false;
       throw error;
     }

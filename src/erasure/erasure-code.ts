@@ -42,7 +42,7 @@ export function erasureCode(k: number, m: number): ErasureCode {
   const field = new GaloisField(parameters.width, parameters.polynomial);
   const coefficients = m <= 2 ? lightestRows(field, k, m) : cauchyRows(field, k, m, parameters);
   const matrix = expandToBits(field, coefficients);
-  assert(countOnes(matrix) === parameters.ones, 'the bit-matrix has the ones that the table promises');
+  assert(countOnes(matrix) === parameters.ones, 'the bit matrix has as many ones as the table states');
   return { k, m, packetsPerShard: field.width, coefficients, matrix };
 }
 

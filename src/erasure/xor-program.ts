@@ -44,7 +44,7 @@ export function shareCommonPairs(program: XorProgram): { readonly ofThree: XorPr
     }
     return inlineSingleUses({ ...program, sums: sums.map((sum) => [...sum]) });
   };
-  // The most frequent pair never becomes more frequent, so the second variant goes on where the first one ends.
+  // The most frequent pair never becomes more frequent, so the second variant continues where the first ends.
   return { ofThree: namePairs(3), ofTwo: namePairs(2) };
 }
 

@@ -36,7 +36,7 @@ class AddressResolver implements experimental.Resolver {
   updateResolution(): void {
     if (this.sockets !== undefined) return;
     const sockets = (this.sockets = new AbortController());
-    // Each attempt listens to it: after ten, Node would warn the program of a leak.
+    // Each attempt adds a listener, and Node would warn of a leak after ten.
     setMaxListeners(0, sockets.signal);
     void this.answer(sockets);
   }
@@ -44,7 +44,7 @@ class AddressResolver implements experimental.Resolver {
   destroy(): void {
     const { sockets } = this;
     this.sockets = undefined;
-    // Whatever still connects keeps the process alive until then, and the timer does not.
+    // A pending connection keeps the process alive until then, but the timer does not.
     if (sockets !== undefined) setTimeout(() => sockets.abort(), LEAVE_MS).unref();
   }
 
@@ -59,7 +59,7 @@ class AddressResolver implements experimental.Resolver {
     const { host = '', port = 0 } = parseAddress(path) ?? {};
     try {
       const addresses = isIP(host) > 0 ? [{ address: host }] : await hostNames.resolve(host);
-      // grpc-js hands these to net.connect as they are, which heeds the signal.
+      // grpc-js passes these to `net.connect`, which honours the signal.
       const places = addresses.map(({ address }) => ({ host: address, port, signal }));
       return experimental.statusOrFromValue(places.map((place) => ({ addresses: [place] })));
     } catch (error) {

@@ -39,7 +39,7 @@ export function channelOptions(maxMessageBytes: number): ChannelOptions {
     'grpc.max_reconnect_backoff_ms': 1_000,
     'grpc-node.flow_control_window': WINDOW_BYTES,
     'grpc.enable_retries': 0,
-    // Else calls keep what they send until they are answered, retries or not, and say that it has left.
+    // Calls would otherwise buffer all they send until they are answered, and report it as written.
     'grpc.per_rpc_retry_buffer_size': 0,
     'grpc.enable_http_proxy': 0,
     'grpc.enable_channelz': 0,
@@ -90,7 +90,7 @@ function credentialsOf(dialer: Dialer, address: string, obstacle: { reason: stri
         const onEnded = (): void => {
           if (safe.bytesRead === 0) obstacle.reason = whyRefused(dialer);
         };
-        // What fails is told before the connection has closed.
+        // An error is emitted before the connection closes.
         safe.once('error', onEnded).once('close', onEnded);
       }
       return { socket: safe, secure: safe !== socket };

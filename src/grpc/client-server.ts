@@ -133,7 +133,7 @@ export class ClientServer {
       (call, answer) =>
         this.serve(kind, answer, async () => {
           const value = decodeRequest<unknown>(KvDefinition.methods[kind].requestType, call.request);
-          const request = { $case: kind, value } as RequestOf<Kind>; // one union member, by construction
+          const request = { $case: kind, value } as RequestOf<Kind>; // This is one member of the union by construction.
           return replyMessage(kind, await this.execute(request, await this.authContextOf(call), call));
         });
 
@@ -168,7 +168,7 @@ export class ClientServer {
       (call, answer) =>
         this.serve(rpc, answer, () =>
           this.service.counts.run(rpc, async () => {
-            // How the cluster is can be asked even where nobody leads it.
+            // The status can be queried even without a leader.
             const isAsked = this.service.access.isKnown || role !== 'read';
             const authContext = isAsked ? await this.authContextOf(call) : undefined;
             authContext?.may(role);
@@ -202,7 +202,7 @@ export class ClientServer {
         return {};
       }),
       changeSettings: cluster('change-settings', 'admin', async ({ changes }: ChangeSettingsRequest) => {
-        // A new cluster is about to get the version that has them.
+        // A new cluster reaches the required version in a moment.
         await this.service.untilFeature('liveSettings');
         await admin.changeSettings(changes);
         return {};
@@ -340,7 +340,7 @@ interface Call {
 /** Authenticates a call. Throws or rejects with NOT_AUTHENTICATED. */
 function authContextOf(access: Access, identity: Identity, call: Call): AuthContext | Promise<AuthContext> {
   const [authorization] = call.metadata.get('authorization');
-  // The port of a caller is another one each time.
+  // A caller's port differs for each connection.
   const from = call.getPeer().replace(/:\d+$/, '');
   return authContextWith(access, { identity, from, authorization: authorization?.toString() });
 }

@@ -24,7 +24,7 @@ export function serveReflection(call: ServerDuplexStream<Buffer, Buffer>): void 
     }
   });
   call.on('end', () => call.end());
-  call.on('error', () => undefined); // the caller is gone, and so is the question
+  call.on('error', () => undefined); // The caller has disconnected.
 }
 
 function answerTo(request: ServerReflectionRequest): Buffer {

@@ -190,7 +190,7 @@ export async function closeGrpcServer(server: Server, graceMs: number): Promise<
     const end = (): void => {
       open?.cutOff();
       server.forceShutdown();
-      resolve(); // tryShutdown does not always call back then
+      resolve(); // `tryShutdown` does not always call back after a forced shutdown.
     };
     server.tryShutdown(() => resolve());
     if (isIdle === false) end();

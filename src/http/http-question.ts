@@ -42,7 +42,7 @@ export async function readQuestion(request: IncomingMessage): Promise<Question |
     const question: unknown = JSON.parse(Buffer.concat(parts).toString());
     if (typeof question === 'object' && question !== null && !Array.isArray(question)) return { ...question };
   } catch {
-    // Said below, without what it was.
+    // The error is reported below, without echoing the input.
   }
   return new Refusal(400, 'the request body is not a JSON object');
 }

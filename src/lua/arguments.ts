@@ -67,7 +67,7 @@ export class Arguments {
   }
 
   fault(at: number, why: string): LuaError {
-    // As Lua, which has the name from the line that calls.
+    // Like Lua, this takes the name from the calling line.
     const name = this.machine.line === 0 ? '?' : this.name;
     return this.machine.error(`bad argument #${at + 1} to '${name}' (${why})`);
   }

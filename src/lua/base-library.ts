@@ -28,7 +28,7 @@ function* protect(args: Arguments, callee: Value, values: Values, onError: (valu
   const { machine } = args;
   const { depth, line } = machine;
   machine.step(PROTECT_STEPS);
-  // What is called from here is called from no line of the script.
+  // A function that is called from here has no calling line.
   machine.line = 0;
   try {
     return [true, ...(args.mayPause ? yield* machine.callPaced(callee, values) : machine.call(callee, values))];
@@ -152,7 +152,7 @@ export const BASE_LIBRARY: Readonly<Record<string, Builtin>> = {
   tonumber(args) {
     const base = args.integer(1, 10);
     const [value] = args.values;
-    // The longer the text, the longer it takes.
+    // Parsing takes time in proportion to the length.
     if (typeof value === 'string') args.machine.step(value.length);
     if (base === 10) return [toNumber(args.any(0))];
     if (base < 2 || base > 36) throw args.fault(1, 'base out of range');

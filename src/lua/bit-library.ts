@@ -4,7 +4,7 @@ import type { Arguments, Builtin } from './arguments.js';
 /** Returns the low 32 bits of an argument as a signed integer. */
 function bitsOf(args: Arguments, at: number): number {
   const value = args.number(at);
-  // Between two whole numbers, the even one.
+  // Ties round to even.
   const floor = Math.floor(value);
   const isUp = value - floor > 0.5 || (value - floor === 0.5 && floor % 2 !== 0);
   return (isUp ? floor + 1 : floor) | 0;

@@ -161,7 +161,7 @@ class Compiler {
         const make = yield* this.functionOf(node.made);
         if (place?.in === 'cells') {
           const { at } = place;
-          // Scripts of queues begin with dozens of these.
+          // Job-queue scripts begin with dozens of these.
           return (frame) => {
             const cell: Cell = (frame.cells[at] = { value: undefined });
             cell.value = make(frame);
@@ -170,7 +170,7 @@ class Compiler {
         }
         const setAgain = place === undefined ? assign : expressions.assign(place);
         return (frame) => {
-          // There before it is made, so that it can call itself.
+          // The local exists before the closure is created, so that it can recurse.
           assign(frame, undefined);
           setAgain(frame, make(frame));
           return undefined;

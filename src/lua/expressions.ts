@@ -254,7 +254,7 @@ export class Expressions {
       const table = new LuaTable([...values]);
       for (const [keyOf, valueOf] of named) {
         const [key, value] = [keyOf(frame), valueOf(frame)];
-        // What is listed counts more, wherever it stands.
+        // Positional items override keyed ones, wherever they appear.
         if (typeof key !== 'number' || !(key >= 1 && key <= values.length)) machine.setRaw(table, key, value);
       }
       return table;

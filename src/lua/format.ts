@@ -82,7 +82,7 @@ function padded(value: string, kind: string, flags: string, width: number, preci
   if (value.length >= width) return value;
   if (flags.includes('-')) return value.padEnd(width);
   const isInteger = 'diuoxX'.includes(kind);
-  // Infinity is not filled up with zeros.
+  // Infinity is not padded with zeros.
   const isNumber = isInteger || (!'cqs'.includes(kind) && /\d/.test(value));
   if (!flags.includes('0') || !isNumber || (isInteger && precision !== undefined)) return value.padStart(width);
   const [lead = ''] = /^[-+ ]?(?:0[xX])?/.exec(value) ?? [];

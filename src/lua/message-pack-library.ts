@@ -134,7 +134,7 @@ class MessageReader {
       case 0xcd:
       case 0xce:
         return this.integer(2 ** (sign - 0xcc), false);
-      // Redis takes it for one with a sign.
+      // Redis reads it as signed.
       case 0xcf:
         return this.integer(8, true);
       case 0xd0:
@@ -187,7 +187,7 @@ class MessageReader {
       let value = this.value(level + 1);
       if (isUnread(value)) value = yield* value;
       if (this.machine.isPauseDue) yield;
-      // Told without a place, as by functions of C.
+      // Errors of C functions have no line number.
       if (key === undefined || key !== key) {
         throw new LuaError(`table index is ${key === undefined ? 'nil' : 'NaN'}`, this.machine.line);
       }

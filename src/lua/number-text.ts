@@ -52,7 +52,7 @@ export function exponential(value: number, precision: number): string {
 export function fixed(value: number, precision: number): string {
   if (!Number.isFinite(value)) return infinite(value);
   const { sign, digits, point } = decimalOf(value);
-  // With a zero in front, so that there is one to round to.
+  // A leading zero receives a carry from rounding.
   const whole = point > 0 ? `0${digits.slice(0, point).padEnd(point, '0')}` : '0';
   const fraction = point > 0 ? digits.slice(point) : '0'.repeat(-point) + digits;
   const rounded = round(whole + fraction, whole.length + precision);
@@ -62,7 +62,7 @@ export function fixed(value: number, precision: number): string {
 }
 
 function infinite(value: number): string {
-  if (Number.isNaN(value)) return '-nan'; // as x86 has it after 0/0
+  if (Number.isNaN(value)) return '-nan'; // x86 prints 0/0 with a sign.
   return value < 0 ? '-inf' : 'inf';
 }
 

@@ -29,7 +29,7 @@ export function integerAt(text: string, at: number, size: number, isSigned: bool
   const low = sumOf(text, at + middle, at + size);
   const isNegative = isSigned && size > 0 && text.charCodeAt(at) >= 128;
   if (!isNegative) return high * HALF + low;
-  // Added up only once, so that it is rounded only once.
+  // A single addition rounds only once.
   return middle === 0 ? low - 256 ** size : (high - 256 ** middle) * HALF + low;
 }
 
@@ -43,7 +43,7 @@ function sumOf(text: string, from: number, to: number): number {
 export function floatBytes(value: number, size: 4 | 8): string {
   if (size === 4) view.setFloat32(0, value);
   else view.setFloat64(0, value);
-  // As x86 has it after 0/0.
+  // x86 sets the sign bit of 0/0.
   if (Number.isNaN(value)) view.setUint8(0, view.getUint8(0) | NOT_A_NUMBER_SIGN);
   return String.fromCharCode(...new Uint8Array(view.buffer, 0, size));
 }

@@ -52,7 +52,7 @@ class Format {
 
   constructor(machine: Machine, text: string) {
     this.machine = machine;
-    // As C, which takes a zero for the end.
+    // As in C, a zero byte ends the format.
     [this.text = ''] = text.split('\0', 1);
   }
 
@@ -112,7 +112,7 @@ function wholeOf(value: number): number {
 }
 
 const pack: Builtin = ({ machine, values }) => {
-  // As Redis, for which a value that is missing is nil.
+  // As in Redis, a missing value is nil.
   const args = new Arguments(machine, 'pack', values.length === 0 ? values : [...values, undefined]);
   const format = new Format(machine, args.text(0));
   const unknown = unknownTo(args);

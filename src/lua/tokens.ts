@@ -74,7 +74,7 @@ export class Tokens {
     if (long !== undefined) return { type: 'string', value: long, text: text.slice(at, this.at), line: this.line };
     const sign = this.match(SIGN);
     if (sign !== undefined) return { type: 'sign', text: sign, line };
-    // The parser refuses it where it stands.
+    // The parser reports the character in its context.
     this.at++;
     return { type: 'sign', text: first ?? '', line };
   }

@@ -155,7 +155,7 @@ export class LuaTable {
     if (key !== undefined && !isListed) {
       const found = this.fields?.get(key);
       if (found !== undefined) field = found.next;
-      // The end of the list may have been removed on the way.
+      // The end of the array part may have been removed during the iteration.
       else if (typeof key !== 'number') return null;
     }
     this.passed = 0;

@@ -67,7 +67,7 @@ let processMetrics: Promise<Registry> | undefined;
 async function loadProcessMetrics(): Promise<Registry> {
   const { default: client } = await import('prom-client');
   const registry = new client.Registry();
-  // prom-client counts from here on, and everybody else from the start of the process.
+  // prom-client counts CPU time from now, but other exporters count from the start of the process.
   const { user, system } = process.cpuUsage();
   client.collectDefaultMetrics({ register: registry });
   const before = { process_cpu_user_seconds_total: user, process_cpu_system_seconds_total: system };

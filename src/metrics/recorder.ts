@@ -23,7 +23,7 @@ export class RecordedCounter implements Counter {
   total = 0;
 
   add(amount = 1): void {
-    assert(amount >= 0, 'a counter never goes back');
+    assert(amount >= 0, 'a counter never decreases');
     this.total += amount;
   }
 }

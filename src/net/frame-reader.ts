@@ -109,7 +109,7 @@ export class FrameReader {
   reuse(): void {
     this.spare = this.lent ?? this.spare;
     this.lent = undefined;
-    // Behind them may lie the beginning of the next.
+    // The next frame may begin after them.
     if (this.begunInSlab === 0) this.slabUsed = this.slabKept;
   }
 

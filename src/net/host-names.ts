@@ -119,7 +119,7 @@ function hostsFile(): string {
   try {
     return readFileSync('/etc/hosts', 'utf8');
   } catch {
-    return ''; // it is elsewhere, or there is none
+    return ''; // The name is not local, or does not resolve.
   }
 }
 

@@ -268,8 +268,7 @@ export class Link {
   fail(fault: LinkFault): void {
     if (!this.open) return;
     this.end(fault);
-    // A reset waits for a connection that is still being made, however long that takes.
-    // In TLS there is none.
+    // A reset would wait indefinitely for a pending connection, and TLS sockets have none.
     if (this.socket.connecting || this.socket instanceof TLSSocket) this.socket.destroy();
     else this.socket.resetAndDestroy();
   }

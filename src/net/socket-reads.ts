@@ -22,7 +22,7 @@ export function readSocket(socket: Socket, reader: SocketReader): void {
   const onBytes = (bytes: Buffer): void => reader.onBytes(bytes);
   const onCount = (count: number): void => reader.onInbox(INBOX, count);
   let mayChange = !(socket instanceof TLSSocket);
-  // Not while the stream is at work, is paused or holds something: it would begin to read by itself, or be overtaken.
+  // A stream that is busy, paused or has buffered data would resume reading by itself, or be overtaken.
   const maybeChange = (): void => {
     if (!mayChange || socket.isPaused() || socket.readableLength > 0) return;
     mayChange = false;

@@ -93,7 +93,7 @@ export class ClientFailover {
     const isMapStale = nowMs - (this.leaderlessSinceMs ?? nowMs) >= this.shedAfterMs;
     const reason = isMapStale ? NO_LEADER : isolation;
     this.deps.setCutOff(reason === undefined ? undefined : { reason, isMapStale });
-    // A leader that this node does not hear takes it for down by itself.
+    // A leader that this node cannot reach marks it as down anyway.
     const outOfService = hasStarted() ? (outage() ?? (view.hasLeader ? reason : isolation)) : 'the node is starting';
     const ownProblem = this.isWithdrawn ? 'the node is stopping' : outOfService;
     const problem = ownProblem ?? (reachesLeader ? undefined : NO_LEADER);

@@ -119,7 +119,7 @@ export class NodeAdmin implements ClusterAdmin {
           '--supervised; stop it with SIGTERM and start it as before',
       );
     }
-    // The answer leaves first.
+    // The reply is sent first.
     setImmediate(restart);
   }
 
@@ -136,7 +136,7 @@ export class NodeAdmin implements ClusterAdmin {
     const answers = await Promise.allSettled(
       others.map(({ clientAddress }) => stopCluster(clientAddress, own, RESTART_TIMEOUT_MS, dialer)),
     );
-    // The answer leaves first.
+    // The reply is sent first.
     setImmediate(stop);
     return others.filter((_, i) => answers[i]?.status === 'rejected').map(({ nodeId }) => nodeId);
   }

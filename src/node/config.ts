@@ -180,7 +180,7 @@ export function resolveMode(text: string = DEFAULT_MODE): Mode {
 export function nodesOf({ mode, nodes, k, m }: Pick<NodeOptions, 'mode' | 'nodes' | 'k' | 'm'>): number {
   const known = resolveMode(mode);
   const isCode = known === 'ecc' && k !== undefined && m !== undefined && k > 0;
-  // A k of 0 is refused by its own name (ecc-config.ts), not as a number of nodes that nobody gave.
+  // ecc-config.ts reports a k of 0 as such, and not as a derived number of nodes.
   const needed = isCode ? k + m : DEFAULT_NODES[known];
   return whole('nodes', nodes ?? needed, 1, MAX_DEFAULT_NODES);
 }

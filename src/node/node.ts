@@ -388,7 +388,7 @@ export class Node {
 
   private async start(): Promise<void> {
     const { config } = this;
-    // The client port first: binding it is what claims a place of the default layout.
+    // The client port is bound first, because that claims a node id of the default layout.
     await this.clientServer.listen(config.clientListen);
     checkWorkerCount(config.machine ?? { id: config.nodeId, workers: 1, dataFolder: config.dataFolder });
     await this.plane.open(this.service);
@@ -538,7 +538,7 @@ export class Node {
       return;
     }
     this.logger.fatal(errorFields(error), 'the node failed');
-    // What is still being opened has to be released as well. A start that fails does so by itself.
+    // Resources that are still being opened must be released too. A failed start releases its own.
     this.stopping = this.starting.then(
       () => this.release(),
       () => undefined,
@@ -563,7 +563,7 @@ export class Node {
 
   private async handOver(): Promise<void> {
     this.logger.info({}, 'stopping: handing over the roles of this node');
-    // First: what it takes to leave the groups then goes through a process that has nothing else to hand over.
+    // Leadership goes first, so that the map changes for leaving the groups use a leader that stays.
     await this.handOverLeadership();
     await Promise.all([this.failover.withdraw(), this.store.leave()]);
     // It may have been elected again.
@@ -592,7 +592,7 @@ export class Node {
       this.hasSaved = saves;
     } finally {
       await Promise.all([this.plane.close(), this.control?.stop()]);
-      // Until then the control thread would take this one for hung.
+      // The control thread would otherwise consider this thread hung.
       this.stopMeasuring();
       this.security.close();
     }

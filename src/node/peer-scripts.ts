@@ -60,14 +60,14 @@ export class PeerScripts {
   private async ask(digest: string): Promise<Uint8Array | undefined> {
     const answers = this.addresses.map(async (clientAddress) => {
       const text = await findScript(clientAddress, digest, TIMEOUT_MS, this.dialer);
-      // Promise.any takes the first that has it.
-      if (text === undefined) throw new Error(`${clientAddress} does not know it`);
+      // `Promise.any` skips rejections.
+      if (text === undefined) throw new Error(`${clientAddress} does not have the script`);
       return text;
     });
     try {
       return await Promise.any(answers);
     } catch {
-      // Nodes that are down or older are as those that do not know it: the client is told to send the script.
+      // Nodes that are down or older count as not having the script, so the client gets NOSCRIPT.
       return undefined;
     }
   }

@@ -75,7 +75,7 @@ export class Persistence {
   get report(): PersistenceReport {
     const { maxBytes, heldBytes } = this.deps;
     const persist = this.deps.persist();
-    // A cache grows to its cap: who gives one hears of a small disk on the first day.
+    // A cache grows to its limit, so a disk that is too small for the limit is reported from the start.
     const bytes = maxBytes === Infinity ? heldBytes() : maxBytes;
     const withJournal = ROOM_WITH_JOURNAL * bytes + 2 * DISK_RULES.leastJournalBytes;
     const neededBytes = Math.ceil(persist === 'off' ? 0 : persist === 'stop' ? bytes : withJournal);
@@ -120,7 +120,7 @@ export class Persistence {
       const image = await this.readGroup(group);
       if (image === undefined) continue;
       const more = heldBytesOf(image);
-      // Images that were cut at different times may well add up to more than there was at any.
+      // Images from different times may add up to more than the node ever held.
       if (bytes + more <= maxBytes || image.cut !== undefined) {
         bytes += image.cut === undefined ? more : 0;
         images.push(image);
@@ -242,7 +242,7 @@ export class Persistence {
 
   private remove(group: number): void {
     this.copies.hold();
-    // At once, so that it is ahead of the next image of that group.
+    // The removal is queued now, so that it precedes the group's next image.
     const removed = this.folder.removeImage(group);
     this.later(() => removed);
   }

@@ -74,7 +74,7 @@ export function describeNode(deps: RedisNodeDeps, listen: string, role: PortRole
     nodeId: config.nodeId,
     mode: config.mode,
     get copies() {
-      // A majority has what raft mode has answered.
+      // In raft mode an acknowledged write is on a majority.
       return plane.map?.m ?? Math.floor(((plane.currentView?.members.length ?? 1) - 1) / 2);
     },
     settings: deps.settings,

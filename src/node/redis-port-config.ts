@@ -36,7 +36,7 @@ export function resolveRedisPorts(
   const resolve = (setting: ListenSetting, advertiseSetting: AdvertiseSetting): RedisPortConfig | undefined => {
     const isRequested = options[setting] !== undefined;
     const text = options[setting] ?? defaults[setting];
-    // The highest values of --base-port leave no room for the default Sentinel port.
+    // With the highest values of --base-port, the default Sentinel port is out of range.
     if (text === 'off' || (!isRequested && parseAddress(text) === undefined)) return undefined;
     const listen = address(setting, text, 'host:port, or off');
     const { host = '', port = 0 } = parseAddress(listen) ?? {};

@@ -56,7 +56,7 @@ export class SlotOwnersOfNode {
     if (leaders.length === 0) leaders.push(view?.members.find(({ raftId }) => raftId === view.leader)?.nodeId);
     const byPart = leaders.map((nodeId) => {
       const address = view?.redisClusterAddresses.find((known) => known.nodeId === nodeId)?.address;
-      // A client that is sent to a node which is down learns nothing there; this one waits with it for the next leader.
+      // A client is not redirected to a node that is down. This node holds its request until there is a new leader.
       const isThere = nodeId !== undefined && nodeId !== this.nodeId && !down.includes(nodeId);
       return isThere && address !== undefined ? this.ownerAt(nodeId, address, view) : self;
     });

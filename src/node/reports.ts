@@ -50,7 +50,7 @@ class AnswerTimes {
   private recent: readonly { readonly atMs: number; readonly ms: number }[] = [];
 
   add(ms: number, atMs: number): Pick<NodeReport, 'answerMs' | 'leastAnswerMs'> {
-    // One answer that took long says little.
+    // A moving average damps single slow responses.
     this.usualMs = ms * 0.4 + (this.usualMs ?? ms) * 0.6;
     const all = [...this.recent, { atMs, ms }];
     this.recent = all.filter((_, i) => (all[i + 1]?.atMs ?? atMs) > atMs - MINUTE_MS);

@@ -36,7 +36,7 @@ export async function startNode(options: NodeOptions, listener: NodeListener, pr
     try {
       return await startAt(number);
     } catch (error) {
-      // Binding decides the race for a place; the loser takes the next one.
+      // Binding decides the race for a node id, and the loser tries the next one.
       if (!(error instanceof DcacheError && (error.code === 'PORT_IN_USE' || error.code === 'NODE_ID_IN_USE')))
         throw error;
       if (number === places) throw allTaken(places, error);

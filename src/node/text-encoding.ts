@@ -99,7 +99,7 @@ export class TextPieces {
   }
 
   private unreadable(bytes: Buffer): UnreadableText {
-    // As Latin-1 every byte is a character, so places in the text are places in the bytes.
+    // In Latin-1 every byte is a character, so offsets in the text are byte offsets.
     const lines = bytes.toString('latin1').match(/[^\r\n]*(?:\r\n|\r|\n|$)/g) ?? [];
     let start = 0;
     let good = 0;

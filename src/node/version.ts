@@ -12,7 +12,7 @@ function readVersion(): string {
     const manifest: unknown = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
     if (typeof manifest === 'object' && manifest !== null && 'version' in manifest) return String(manifest.version);
   } catch {
-    // As below.
+    // The fallback below applies.
   }
   return 'unknown';
 }

@@ -166,7 +166,7 @@ function showCharts({ now, nodes, total, atMs }: Overview, all: Timeline): void 
 
 async function ask(): Promise<void> {
   const since = timeline?.endMs.at(-1) ?? 0;
-  // Not as a path alone: where the address of the page has a password in it, that would be an address that fetch refuses.
+  // A relative URL would inherit a password in the page's address, which `fetch` rejects.
   const response = await fetch(new URL(`/overview.json?since=${since}`, location.origin), {
     signal: AbortSignal.timeout(PATIENCE_MS),
   });

@@ -13,7 +13,7 @@ export function drawLines(place: HTMLElement, chart: LineChart): void {
   const at = (x: number): number => (chart.x.scale === 'percentiles' ? nines(x, chart.x.most) : x);
   const lines = chart.lines.map(({ points }) => points.map(([x, y]) => [at(x), y] as const));
   const tables = lines.map((points): uPlot.AlignedData => {
-    // Two points of a step are at one place: the later one a hair behind.
+    // The two points of a step have the same x, so the later one is shifted slightly.
     const places = points.map(([x], i) => (i > 0 && points[i - 1]?.[0] === x ? x + 1e-9 : x));
     return [places, points.map(([, y]) => y)];
   });

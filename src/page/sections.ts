@@ -144,7 +144,7 @@ function totalOf({ nodes: all, now, total }: Pick<Overview, 'nodes' | 'total' | 
 function roleOf({ up, role, notServing, isShortOfNodes }: NodeOverview): Child {
   if (!up) return element('strong', { class: 'bad' }, 'down');
   if (isShortOfNodes) return element('strong', { class: 'bad' }, 'waiting for peers');
-  // Why stands above, once for all whom it keeps.
+  // The reason is shown above, once for all affected nodes.
   return notServing === '' ? role : element('strong', { class: 'bad', title: notServing }, 'not serving');
 }
 

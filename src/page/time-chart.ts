@@ -64,7 +64,7 @@ export class TimeChart {
   private plotOptions({ axis, line }: Look): Options {
     const { present, least, steps } = this.options;
     return {
-      // Room for the last time below the axis.
+      // This leaves space for the last label of the axis.
       padding: [null, 28, null, null],
       scales: { y: { range: (_, __, most) => [0, Math.max(least, (most ?? 0) * 1.05)] } },
       axes: [

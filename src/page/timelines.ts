@@ -22,7 +22,7 @@ export function joined(known: Timeline | undefined, received: ReceivedTimeline):
   });
   const columns = Object.keys(news) as TimelineColumn[];
   const entries = columns.map((name) => [name, [...known[name].filter((_, i) => kept[i]), ...news[name]]]);
-  return Object.fromEntries(entries) as Timeline; // the same columns
+  return Object.fromEntries(entries) as Timeline; // The columns are the same.
 }
 
 /** Returns the part of a timeline after `sinceMs`. */
@@ -30,5 +30,5 @@ export function since(timeline: Timeline, sinceMs: number): Timeline {
   const first = timeline.endMs.findIndex((endMs) => (endMs ?? 0) > sinceMs);
   const columns = Object.keys(timeline) as TimelineColumn[];
   const entries = columns.map((name) => [name, first === -1 ? [] : timeline[name].slice(first)]);
-  return Object.fromEntries(entries) as Timeline; // the same columns
+  return Object.fromEntries(entries) as Timeline; // The columns are the same.
 }

@@ -42,7 +42,7 @@ function campaign(core: RaftCore, kind: CampaignKind): void {
   const { voters, votersOutgoing } = core.tracker.conf;
   for (const [id] of core.tracker.members()) {
     if (!voters.includes(id) && !votersOutgoing.includes(id)) continue;
-    // The own vote, too, counts only once it is durable.
+    // A node's own vote also counts only once it is durable.
     if (id === core.id) {
       const type = isPreVote ? 'pre-vote-response' : 'vote-response';
       core.send({ type, to: id, from: id, term, rejected: false });
@@ -97,8 +97,8 @@ export function onVoteRequest(core: RaftCore, message: VoteRequest): void {
     core.send({ type: responseType, to: from, from: core.id, term: core.term, rejected: true });
     return;
   }
-  // Learners vote as well: they may have become voters without having heard of it yet. A grant carries the term that is
-  // campaigned for, which for a pre-vote is not this node's.
+  // Learners vote too, because they may have been promoted without knowing it. A grant carries the term of the
+  // campaign, which for a pre-vote is not this node's.
   core.send({ type: responseType, to: from, from: core.id, term, rejected: false });
   if (!isPreVote) {
     core.electionElapsed = 0;

@@ -9,7 +9,7 @@ export function onLeaderMessage(
   core: RaftCore,
   message: AppendMessage | HeartbeatMessage | SnapshotMessage,
 ): Refusal | undefined {
-  // There is one leader in a term: another one's claim is false, whoever is right.
+  // A term has one leader, so a second claim is invalid.
   if (core.role === 'leader' || (core.leader !== 0 && core.leader !== message.from)) return 'not-from-leader';
   if (core.role !== 'follower') core.becomeFollower(message.term, message.from);
   core.electionElapsed = 0;
@@ -34,14 +34,14 @@ function onAppend(core: RaftCore, message: AppendMessage): Refusal | undefined {
     return undefined;
   }
   if (!log.matches({ index: prevIndex, term: prevTerm })) {
-    // The leader's terms up to prevIndex are at most prevTerm, so what is above that here cannot match.
+    // The leader's terms up to `prevIndex` are at most `prevTerm`, so local entries with higher terms cannot match.
     const hint = log.findConflictByTerm(Math.min(prevIndex, log.lastIndex()), prevTerm);
     const { index: hintIndex, term: hintTerm } = hint;
     const envelope = { to: from, from: core.id, term: core.term };
     core.send({ type: 'append-response', ...envelope, index: prevIndex, rejected: true, hintIndex, hintTerm });
     return undefined;
   }
-  // Cut only where there is a conflict: an old message, arriving late, must not take away newer entries.
+  // The log is truncated only at a conflict, because a delayed message must not remove newer entries.
   const different = log.firstDifference(entries);
   if (different) log.append(entries.slice(different.index - prevIndex - 1));
   const lastNew = prevIndex + entries.length;
@@ -51,7 +51,7 @@ function onAppend(core: RaftCore, message: AppendMessage): Refusal | undefined {
 }
 
 function onHeartbeat(core: RaftCore, message: HeartbeatMessage): Refusal | undefined {
-  // The leader speaks of what this node has acknowledged. If it is not here, it has been lost.
+  // The leader's commit index covers only entries that this node has acknowledged, so they have been lost.
   if (message.commit > core.log.lastIndex()) return 'beyond-log';
   core.log.commitTo(message.commit);
   const { from: to, readCounter } = message;

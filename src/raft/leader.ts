@@ -76,8 +76,8 @@ export function onAppendResponse(core: RaftCore, progress: Progress, message: Ap
 
 function onAppendRejected(core: RaftCore, progress: Progress, message: AppendResponse): void {
   const { from, index, hintIndex, hintTerm } = message;
-  // The follower's terms up to the hint are at most hintTerm, so where ours are above that the logs differ for sure:
-  // this skips a whole term at a time, as the follower did on its side.
+  // The follower's terms up to the hint are at most `hintTerm`, so local entries with higher terms differ. This skips a
+  // whole term at a time.
   const hint = hintTerm > 0 ? core.log.findConflictByTerm(hintIndex, hintTerm).index : hintIndex;
   if (!progress.maybeDecrease(index, hint)) return;
   if (progress.state === 'replicate') progress.becomeProbe();
@@ -93,7 +93,7 @@ function onAppendAccepted(core: RaftCore, progress: Progress, message: AppendRes
       progress.becomeReplicate();
       break;
     case 'snapshot':
-      // Whichever snapshot it applied: it is enough that our log continues it.
+      // It does not matter which snapshot the follower applied, if the leader's log continues it.
       if (progress.match + 1 >= core.log.firstIndex()) progress.becomeReplicate();
       break;
     case 'replicate':
@@ -119,8 +119,8 @@ export function onHeartbeatResponse(
   if (!core.reads.hasIssued(readCounter)) return 'beyond-log';
   progress.recentActive = true;
   progress.appendPaused = false;
-  // With a full window this sends an empty message, and for an idle peer that is being probed as well: its answer shows
-  // where the peer really is, should everything under way have been lost.
+  // With a full window, or to an idle peer that is being probed, this sends an empty append. Its response reveals the
+  // peer's position if all messages in flight were lost.
   if (progress.match < core.log.lastIndex() || progress.state === 'probe') sendAppend(core, from, progress);
   if (readCounter === 0) return undefined;
   core.reads.acknowledge(from, readCounter);

@@ -45,14 +45,14 @@ export function extentAfter(extent: LogExtent, batch: LogBatch): LogExtent {
   }
   for (const entry of batch.entries) {
     assert(entry.index === end.index + 1, 'appended entries are contiguous');
-    assert(entry.term >= end.term && entry.term >= base.term, 'terms never go back along the log');
+    assert(entry.term >= end.term && entry.term >= base.term, 'terms never decrease along the log');
     end = { index: entry.index, term: entry.term };
   }
   const told = batch.hardState ?? extent.hardState;
   const hardState = { term: told.term, vote: told.vote, commit: Math.max(told.commit, commit) };
   const after = { base, last: end, hardState, snapshot };
-  assert(hardState.term >= extent.hardState.term, 'the term never goes back');
-  assert(!batch.hardState || batch.hardState.commit >= commit, 'the commit index never goes back');
+  assert(hardState.term >= extent.hardState.term, 'the term never decreases');
+  assert(!batch.hardState || batch.hardState.commit >= commit, 'the commit index never decreases');
   const broken = describeBrokenExtent(after);
   if (broken !== undefined) assert(false, `the log after a write ${broken}`);
   return after;

@@ -85,11 +85,11 @@ export class RaftLog {
     const cut = Math.min(high, offset);
     const stored = this.storage.entries(low, cut, maxBytes);
     if (stored === 'compacted') return stored;
-    assert(stored !== 'unavailable', 'the store has what it said it had');
+    assert(stored !== 'unavailable', 'the log store has the entries that it reported');
     if (high <= offset || stored.length < cut - low) return stored;
     const left = maxBytes - totalEntryBytes(stored);
     const rest = limitEntries(this.unstable.slice(offset, high), left);
-    // limitEntries always gives one entry; there is one already.
+    // `limitEntries` always returns one entry, which may exceed the remaining size.
     return totalEntryBytes(rest) > left ? stored : [...stored, ...rest];
   }
 
@@ -145,7 +145,7 @@ export class RaftLog {
   }
 
   hasNextCommitted(allowUnstable: boolean): boolean {
-    // A snapshot goes first, on its own.
+    // A snapshot is applied first, and alone.
     if (this.applyingPaused || this.unstable.snapshot) return false;
     return this.applying < this.maxAppliable(allowUnstable);
   }

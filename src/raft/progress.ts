@@ -88,7 +88,7 @@ export class Progress {
         this.next += count;
         this.inflights.add(this.next - 1, bytes);
       }
-      // With the window full the next message would be a probe for lost ones: one at a time.
+      // With a full window, only one probe for lost messages may be in flight.
       this.appendPaused = this.inflights.full;
     } else if (count > 0) {
       this.appendPaused = true;

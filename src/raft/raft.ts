@@ -40,7 +40,7 @@ export function step(core: RaftCore, message: PeerMessage): Refusal | undefined 
     case 'propose':
       return onForwardedProposal(core, message.proposals);
     case 'read-index':
-      // One hop only: whoever asked the wrong node asks again when it knows better.
+      // A read is forwarded only once. The sender retries when it learns the leader.
       return core.role === 'leader' ? readAsLeader(core, message) : 'no-leader';
     case 'read-index-response':
       if (core.role !== 'follower') return 'wrong-role';
@@ -65,7 +65,7 @@ function onNewerTerm(core: RaftCore, message: PeerMessage): Refusal | undefined 
       if (message.type === 'vote') core.becomeFollower(message.term, 0);
       return undefined;
     case 'pre-vote-response':
-      // A grant carries the term that we would campaign for; a rejection carries the term of whoever knows better.
+      // A grant carries the term of the planned campaign, and a rejection carries the voter's higher term.
       if (message.rejected) core.becomeFollower(message.term, 0);
       return undefined;
     case 'append':
@@ -82,11 +82,11 @@ function onNewerTerm(core: RaftCore, message: PeerMessage): Refusal | undefined 
 function onOlderTerm(core: RaftCore, message: PeerMessage): Refusal {
   const isLeaders = message.type === 'append' || message.type === 'heartbeat';
   if (isLeaders && (core.config.checkQuorum || core.config.preVote)) {
-    // Our higher term keeps us from hearing a leader that our vote requests, ignored for its lease, cannot depose. Telling
-    // it of the term frees us at the price of one election.
+    // This node's higher term makes it ignore the leader, whose lease makes it ignore this node's vote requests.
+    // Sending the term resolves that with one election.
     core.sendAccepted(message.from, 0);
   } else if (message.type === 'pre-vote') {
-    // Else two nodes, one with the newer term and one with the longer log, could refuse each other for ever.
+    // Two nodes, one with the newer term and one with the longer log, could otherwise reject each other indefinitely.
     rejectStalePreVote(core, message);
   }
   return 'stale-term';
@@ -113,7 +113,7 @@ function onForwardedProposal(core: RaftCore, proposals: readonly Proposal[]): Re
 function onTimeoutNow(core: RaftCore, from: number): Refusal | undefined {
   if (core.role !== 'follower') return 'wrong-role';
   if (core.leader !== 0 && core.leader !== from) return 'not-from-leader';
-  // No pre-vote: the leader itself knows that the election can be won.
+  // No pre-vote is needed, because the leader knows that the election can be won.
   return maybeCampaign(core, 'transfer') && 'cannot-campaign';
 }
 

@@ -44,7 +44,7 @@ export class RawNode {
     const resolved = resolveConfig(config);
     const core = new RaftCore(resolved);
     const { hardState, confState } = resolved.storage.initialState();
-    assert(isValidConfiguration(confState), 'the stored configuration keeps the rules');
+    assert(isValidConfiguration(confState), 'the stored configuration is valid');
     assert(hardState.commit <= core.log.lastIndex(), 'the stored commit index lies within the log');
     assert(resolved.applied <= core.log.lastIndex(), 'the applied index lies within the log');
     // What was applied was committed, even if the commit index itself, which need not be flushed, has been lost.

@@ -76,8 +76,8 @@ function storageAppend(
   snapshot: Snapshot | undefined,
 ): StorageAppend | undefined {
   if (entries.length === 0 && !hardState && !snapshot && core.messagesAfterAppend.length === 0) return undefined;
-  // The own acknowledgements come before the response that lets go of the unstable entries: looking up their terms is
-  // cheap until then.
+  // The node's own acknowledgements precede the response that releases the unstable entries, whose terms are cheap to
+  // look up until then.
   const done = appendResponse(core, snapshot);
   const responses = done ? [...core.messagesAfterAppend, done] : core.messagesAfterAppend;
   return { type: 'storage-append', entries, hardState, snapshot, responses };

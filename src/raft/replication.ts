@@ -45,8 +45,8 @@ export function maybeSendAppend(core: RaftCore, to: number, progress: Progress, 
   const prevIndex = progress.next - 1;
   const prevTerm = core.log.term(prevIndex);
   if (typeof prevTerm !== 'number') return maybeSendSnapshot(core, to, progress);
-  // With a full window only empty messages go. If everything under way was lost, the answer to one of them is what
-  // opens the window again.
+  // With a full window only empty appends are sent. If all messages in flight were lost, a response to one reopens the
+  // window.
   const throttled = progress.state === 'replicate' && progress.inflights.full;
   const entries = throttled ? [] : core.log.entriesFrom(progress.next, core.config.maxAppendBytes);
   if (typeof entries === 'string') return maybeSendSnapshot(core, to, progress);
@@ -60,7 +60,7 @@ export function maybeSendAppend(core: RaftCore, to: number, progress: Progress, 
 }
 
 function maybeSendSnapshot(core: RaftCore, to: number, progress: Progress): boolean {
-  // A snapshot is large; it does not go to a peer that may be dead.
+  // A snapshot is large, so it is not sent to a peer that may be down.
   if (!progress.recentActive) return false;
   const snapshot = core.log.snapshot();
   if (snapshot === 'unavailable') return false;
@@ -85,7 +85,7 @@ export function broadcastHeartbeat(core: RaftCore): void {
   const readCounter = core.reads.newestCounter;
   for (const [to, progress] of core.tracker.members()) {
     if (to === core.id) continue;
-    // Never beyond what the peer is known to have: its log may differ from there on.
+    // The peer's log may differ beyond its match index.
     const commit = Math.min(progress.match, core.log.committed);
     core.send({ type: 'heartbeat', to, from: core.id, term: core.term, commit, readCounter });
     progress.sentCommit = commit;

@@ -22,7 +22,7 @@ export function onStored(core: RaftCore, response: PeerMessage | StorageResponse
       return;
     }
     default:
-      // Of the node to itself, so the guard against peers does not apply; a change of term has made it void.
+      // The node has sent this to itself, so the checks for peers do not apply. A change of term voids it.
       step(core, response);
   }
 }

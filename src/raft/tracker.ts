@@ -42,7 +42,7 @@ export class Tracker {
     const next = new Map<number, Progress>();
     for (const id of memberIds(conf)) {
       const isLearner = conf.learners.includes(id);
-      // Newcomers count as active: a check of the quorum may come before they had a chance to say a word.
+      // New members count as active, because a quorum check may precede their first response.
       const progress =
         this.progress.get(id) ??
         new Progress(this.limits, { match: 0, next: Math.max(lastIndex, 1), isLearner, recentActive: true });

@@ -67,7 +67,7 @@ export function* planRebuilds(
       others.filter((segment) => segment !== suspect),
       determines,
     );
-    // Without anybody to contradict it, the one parity shard does not tell more when less is known beside it.
+    // A single parity shard cannot be cross-checked, so excluding other shards reveals nothing.
     if (plan === undefined && suspect === undefined && parities.length < 2) return;
     if (plan === undefined) continue;
     if (seen.has(plan.name)) continue;

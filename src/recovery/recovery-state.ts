@@ -110,7 +110,7 @@ function inRaftMode(node: RecoveryReport, goal: EntryGoal | undefined, bytes: Re
   const to = goal?.to ?? applied;
   const from = Math.min(goal?.from ?? applied, to);
   const done = Math.min(applied, to);
-  // A snapshot comes before all entries behind it, and takes longer.
+  // A snapshot precedes the entries after it, and takes longer.
   const byEntries = to === from ? 0 : (done - from) / (to - from);
   const fraction = bytes === undefined || bytes.totalBytes === 0 ? byEntries : bytes.doneBytes / bytes.totalBytes;
   const at = (stage: RecoveryStage): RecoveringNode => ({ ...nodeAt(nodeId, stage, to), done, fraction, bytes });

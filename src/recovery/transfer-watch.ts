@@ -53,7 +53,7 @@ export class TransferWatch {
   private note(progress: TransferProgress, nowMs: number): void {
     const name = nameOf(progress);
     const known = this.watched.get(name);
-    // A stream that was begun anew counts from its own beginning.
+    // The progress of a restarted stream counts from its own start.
     const goesOn = known !== undefined && known.progress.doneBytes <= progress.doneBytes;
     const points = (goesOn ? known.points : []).filter(({ atMs }) => nowMs - atMs <= WINDOW_MS);
     const last = points.at(-1);

@@ -46,7 +46,7 @@ export function encodeMessageBatch(
       continue;
     }
     if (partsLeft === 0) {
-      // Nothing overtakes: a learner's stream has other messages between its Appends.
+      // Only adjacent messages are merged, because a learner's stream has other messages between its appends.
       while (messages[at + partsLeft]?.type === message.type) partsLeft++;
       writer.uint8(message.type === 'append' ? APPENDS : ANSWERS).varint(partsLeft);
     }
@@ -172,6 +172,6 @@ function readAnswer(reader: ByteReader): AppendReply {
 
 function readMarks(reader: ByteReader, known: number): number {
   const marks = reader.uint8();
-  if ((marks & ~known) !== 0) throw new MalformedBytes('a part of a message with unknown marks');
+  if ((marks & ~known) !== 0) throw new MalformedBytes('a message part has unknown flags');
   return marks;
 }

@@ -77,7 +77,7 @@ export function heldPositions({ place, logStarts }: Pick<ImageHead, 'place' | 'l
  * @param group The group as of `mapIndex`.
  */
 export function isUndecided(image: GroupImage, group: Group, mapIndex: number, self: GroupMember): boolean {
-  // A learner may have been declared, and be promoted after its end.
+  // A learner may have been declared complete, and be promoted after its process has exited.
   const named = [...group.inSync, ...group.joining].find(({ nodeId }) => nodeId === self.nodeId)?.incarnation;
   if (named === self.incarnation) return false;
   const candidates = [named, formerMember(group, self.nodeId)?.incarnation];

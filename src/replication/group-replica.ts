@@ -315,7 +315,7 @@ export class GroupReplica {
       data.push({ position, checksum, bytes: segment.bytes.subarray(0, length) });
     }
     const kept = this.roles.keptShard(stripe);
-    // Its number may have been used again since.
+    // The segment number may have been reused since.
     if (kept !== undefined && data.every(({ position }) => position !== kept.position)) data.push(kept);
     const bytes = this.parity?.shard(stripe);
     if (this.parity === undefined || bytes === undefined) return { data, parity: null };

@@ -232,7 +232,7 @@ export class GroupRoles {
     const place = shardPositionOf(group, self.nodeId);
     assert(
       place < 0 || place === this.place,
-      'a replica has one place in its group: whoever gets another one begins with another replica',
+      'a replica has one position in its group, and another position needs a new replica',
     );
     this.keepReleased(group);
     this.hasDeparted = isFormer(group, self) && !hasLost && (this.hasDeparted || this.isInSync);
@@ -241,7 +241,7 @@ export class GroupRoles {
     const isOutOrAnew =
       !this.isInSync && !this.hasDeparted && (joinIndex === 0 || joinIndex !== this.attempt || hasLost);
     if (hasRestartedEmpty || isOutOrAnew) this.layDown();
-    // It belongs to what was lost, in whatever role, or will never be of use again.
+    // The state belongs to what was lost, in any role, or can no longer be used.
     const isKeptOver = hasRestartedEmpty || place < 0;
     if (isKeptOver) this.giveUpKept();
     // The group continues without these states. Checksums still tell which shards are of use (I61 c).
@@ -251,7 +251,7 @@ export class GroupRoles {
     this.orphans = orphans;
     for (let position = 0; position < k; position++) this.takeRole(position);
     this.primaries = this.holdings.flatMap((holding) => (holding?.role === 'primary' ? [holding.primary] : []));
-    // What was listed has been taken in; the rest is of no use.
+    // The listed segments have been adopted, and the others are useless.
     if (this.isInSync) {
       this.candidates.clear();
       this.retained.clear();
@@ -329,13 +329,16 @@ export class GroupRoles {
   /** Turns the primary's state into that of a replica. */
   private resign(position: number, { primary, state }: Extract<Holding, { role: 'primary' }>): void {
     primary.resign();
-    // What an acting primary has kept raw beside its parity shard was a cache.
+    // The raw bytes that an acting primary kept beside its parity shard were a cache.
     this.folds[position]?.dropSealedBytes(state.store);
   }
 
   /** Closes the roles when this node holds neither a shard position nor any data of the group. */
   close(): void {
-    assert(shardPositionOf(this.group, this.deps.self.nodeId) < 0, 'who has a place in a group has a part in it');
+    assert(
+      shardPositionOf(this.group, this.deps.self.nodeId) < 0,
+      'a node with a position in a group has a role in it',
+    );
     this.deps.memory.leave(this);
   }
 
@@ -375,10 +378,10 @@ export class GroupRoles {
   }
 
   private becomePrimary(position: number, receiver: Receiver | undefined): void {
-    // A learner that comes in sync as primary is a backup for the moment in between.
+    // A learner that becomes primary is briefly a replica.
     receiver?.onConfiguration({ ...this.receiverConfiguration(position), joinIndex: 0 });
     const state = receiver === undefined ? this.firstState(position) : receiver.state;
-    assert(state !== undefined, 'a primary has been a backup or a complete learner');
+    assert(state !== undefined, 'a primary has been a replica or a complete learner');
     const primary = new Primary(
       {
         name: { group: this.group.id, position },
@@ -483,7 +486,7 @@ export class GroupRoles {
   /** Used only when the partition itself starts empty. */
   private emptyState(position: number): PartitionState {
     const logStart = this.group.logStarts[position];
-    assert(logStart !== undefined, 'the log of every partition begins somewhere');
+    assert(logStart !== undefined, 'every partition has a log start');
     return {
       store: this.newStore(),
       log: this.newLog(logStart, 0),

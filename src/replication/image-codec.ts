@@ -104,7 +104,7 @@ export function cutImage(
   const { partitions, parity } = holdings;
   const frames = [headFrame({ ...head, lives: [], cut }, partitions)];
   const blocks: Loan[] = [];
-  // What an acting primary has raw beside its parity shard is a cache.
+  // The raw bytes that an acting primary keeps beside its parity shard are a cache.
   const keep = (segment: Segment): boolean => head.place < head.logStarts.length && blocks.push(segment.lend()) > 0;
   for (const partition of partitions)
     for (const each of encodePartition(head.group, partition, keep)) frames.push(each);
@@ -179,7 +179,7 @@ function* encodeContents({ blocks, kept, ...parity }: Contents): Generator<Uint8
   const hashes = new Map<number, number>();
   for (const { number, block } of parity.shards) {
     hashes.set(number, hashBytes(block.bytes, block.bytes.length, 0));
-    // Whoever writes gets a turn.
+    // The empty chunk lets the writer pause.
     yield EMPTY_BYTES;
   }
   yield frame((writer) => {
@@ -360,7 +360,7 @@ class ImageReader {
       header: decodeHeader(new Uint8Array(begin.header)),
       entries,
     });
-    if (!store.beginTransfer(begin)) throw new MalformedBytes('an open segment is not what it says of itself');
+    if (!store.beginTransfer(begin)) throw new MalformedBytes('an open segment does not match its header');
     for (let left = begin.sealed.length; left > 0; left--) {
       this.readSealed(store);
       yield;
@@ -392,7 +392,7 @@ class ImageReader {
       length === 0
         ? store.restoreSegment({ ...facts, bytes: EMPTY_BYTES })
         : store.restoreFolded(facts, length, records, lineSums);
-    if (!isIn) throw new MalformedBytes('a sealed segment is not what it says of itself');
+    if (!isIn) throw new MalformedBytes('a sealed segment does not match its header');
     if (!isRaw || length === 0) return;
     const { number, checksum } = facts;
     this.blocks.push(() => store.readBytes(number, (bytes) => this.readBlock(bytes, checksum)));

@@ -89,7 +89,7 @@ export class JournalReplay {
       const finished = replayed.finish(firstFiles.has(group) ? lives : undefined);
       const image = { ...finished, mapIndex: Math.max(finished.mapIndex, mapIndex) };
       const other = images.get(group);
-      // One that the journal has not named is of a stop, or of a life that has ended since.
+      // An image that the journal does not name is from a shutdown or from an earlier incarnation.
       const [used, unused] = other === undefined || firstFiles.has(group) ? [image, other] : [other, image];
       images.set(group, used);
       if (unused !== undefined) discard(unused, this.deps.pool);
@@ -205,7 +205,7 @@ class ReplayedGroup {
   apply(position: number, index: number): void {
     const partition = this.partitions.get(position);
     if (partition === undefined || index > partition.state.log.lastIndex) {
-      throw new MalformedBytes(`the journal lacks entry ${index}, which it calls flushed`);
+      throw new MalformedBytes(`the journal lacks entry ${index}, which it marks as flushed`);
     }
     applyThrough(partition.state, index, partition.applier);
     partition.state.log.dropThrough(index);

@@ -194,7 +194,7 @@ export class Learners {
     for (const learner of this.learners.values()) {
       const { progress, stream } = learner;
       if (!stream.isComplete || !progress.hasPromised || stream.lastCutIndex > commitIndex) continue;
-      // Under load it would never catch up by itself: commits wait for the little that it lacks.
+      // Under load the learner would never catch up, so commits wait for it once its lag is small.
       const lagBytes = this.state.log.bytesBetween(progress.matched, commitIndex);
       if (lagBytes <= LIMITS.maxPartitionAppendBytes) learner.counted = true;
       const hasAll = progress.matched >= commitIndex && progress.flushed >= this.state.log.durableIndex;

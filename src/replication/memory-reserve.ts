@@ -97,7 +97,7 @@ export function usualGrantBytes(capBytes: number, shape: NodeShape): number {
  * memory must never be a mistake.
  */
 export function minMemoryLimitBytes(shape: NodeShape): number {
-  // Larger caps have larger units until the largest segment is reached; from there on the reserve stays.
+  // A higher limit has larger units, up to the largest segment. Beyond that the reserve is constant.
   const settledBytes = partitionsHeld(shape) * shape.layout.largestBytes * 64;
   let least = Math.max(CAP_STEP_BYTES, Math.ceil(settledBytes / CAP_STEP_BYTES) * CAP_STEP_BYTES);
   while (least > CAP_STEP_BYTES && isEnough(least - CAP_STEP_BYTES, shape)) least -= CAP_STEP_BYTES;

@@ -228,7 +228,7 @@ function readWithDisk(reader: ByteReader): DataMessage {
   const kind = reader.uint8();
   if (kind === KINDS.append) return readAppend(reader, index);
   if (kind === KINDS['append-reply']) return readAppendReply(reader, index);
-  throw new MalformedBytes('a data message of that kind says nothing of disks');
+  throw new MalformedBytes('a data message of that kind has no durable index');
 }
 
 /** Writes an Append. The entries' indexes follow from prevIndex and are not sent. */

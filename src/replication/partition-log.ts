@@ -122,7 +122,7 @@ export class PartitionLog {
   append(entries: readonly LogEntry[]): void {
     for (const entry of entries) {
       assert(entry.index === this.lastIndex + 1, 'entries are appended without gaps');
-      assert(entry.epoch >= this.lastEpoch, 'epochs do not go back along a log');
+      assert(entry.epoch >= this.lastEpoch, 'epochs never decrease along a log');
       const end = this.endOf(this.lastIndex) + entry.bytes.length;
       const cost = this.costOf && this.costAt(this.lastIndex) + this.costOf(entry.bytes);
       this.entries.push(entry);
@@ -140,7 +140,7 @@ export class PartitionLog {
 
   /** Drops the entries from `index` on. `index` must be above the already dropped prefix. */
   truncateFrom(index: number): void {
-    assert(index > this.base, 'only what is held is truncated');
+    assert(index > this.base, 'only retained entries are truncated');
     const first = Math.min(this.entries.length, this.dropped + index - this.base - 1);
     this.entries.length = this.ends.length = first;
     this.lastIndex = this.base + first - this.dropped;

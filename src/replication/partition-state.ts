@@ -61,7 +61,7 @@ export function applierTo(store: PartitionStore, folds: ParityFolds | undefined,
     awaited,
     onSealed: (number) => {
       if (folds === undefined) return;
-      // Its checksum was computed in this turn, and is that of the primary's.
+      // Its checksum was computed in this iteration, and matches the primary's.
       folds.foldIntact(store, number);
       store.dropBytes(number);
     },
@@ -165,7 +165,8 @@ export class EntryApplier implements EntryVisitor {
       'a member seals the segment that the primary has sealed',
     );
     if (segment.checksum === checksum) return this.hooks.onSealed(number);
-    // A bit has flipped in the open segment, here or at the primary. What the primary has is what it answers: that counts.
+    // A bit has flipped in the open segment, here or at the primary. The primary's copy is authoritative, because it
+    // serves the reads.
     this.store.adoptSeal(number, checksum);
     this.hooks.onSealedDamaged(number, checksum);
   }
@@ -176,7 +177,10 @@ export class EntryApplier implements EntryVisitor {
       return;
     }
     const segment = this.store.table.get(number);
-    assert(segment.checksum === checksum && segment.length === bytes.length, 'a member releases what the primary has');
+    assert(
+      segment.checksum === checksum && segment.length === bytes.length,
+      'a member releases the same segment as the primary',
+    );
     this.store.release(number);
     this.hooks.onReleased(number, bytes, checksum);
   }
@@ -188,8 +192,8 @@ export class EntryApplier implements EntryVisitor {
 
   private loseHere(number: number, checksum: number, records: RecordRefs): void {
     const segment = this.store.table.get(number);
-    assert(segment.checksum === checksum, 'a member loses what the primary has');
-    // A member that has it raw has kept it by chance: it is given up on all of them alike.
+    assert(segment.checksum === checksum, 'a member loses the same segment as the primary');
+    // A member may happen to have the raw bytes, but all members must drop the segment alike.
     if (segment.isRaw) this.store.dropBytes(number);
     this.store.lose(number, records);
   }

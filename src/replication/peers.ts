@@ -51,12 +51,12 @@ export class AppendSender {
     if (stream === undefined) return;
     const { appliedIndex } = this.state;
     if (!stream.hasBegun) {
-      // Accepting this one is the promise; the stream begins when it is there.
+      // Accepting this append is the learner's promise, after which the stream begins.
       if (peer.owesAppend || this.isProbeDue(peer, nowMs)) this.send(peer, epoch, 0, [], 0, nowMs);
       return;
     }
     const commitIndex = Math.min(appliedIndex, stream.commitLimit);
-    // In a new epoch nothing goes out before the promise: what is refused would be missing in the stream.
+    // In a new epoch nothing is sent before the promise, because a refused message would be missing from the stream.
     if (stream.isBegunAtLearner && !peer.isFollowing) return this.sendLog(peer, epoch, commitIndex, nowMs);
     this.sendFrames(peer, nowMs);
     if (!stream.isBegunAtLearner) return;
@@ -226,7 +226,7 @@ export class PeerProgress {
    * @param mayShrink Whether a memory limit has been lowered, which the peer may learn later than this node.
    */
   onGranted(log: PartitionLog, index: number, freeBytes: number, mayShrink = false): void {
-    // What comes late, of an index that is dropped here, says less than what was told since.
+    // A late reply for a dropped index is older than what the peer has reported since.
     if (index < log.firstIndex - 1) return;
     if (mayShrink || this.grantedThrough >= Number.MAX_SAFE_INTEGER) this.grantedThrough = 0;
     this.grantedThrough = Math.max(this.grantedThrough, log.costAt(index) + freeBytes);
@@ -259,7 +259,7 @@ export class PeerProgress {
   onMatched(index: number, nowMs: number, flushedIndex?: number): void {
     this.hasJournal = flushedIndex !== undefined;
     this.flushed = Math.max(this.flushed, flushedIndex ?? index);
-    // It says the same again after each flush: that does not show that anything gets through to it.
+    // The peer repeats its index after each flush, which does not prove that appends reach it.
     if (this.hasJournal && this.isFollowing && index <= this.matched && this.matched < this.next - 1) return;
     this.state = 'following';
     if (index > this.matched) this.matched = index;

@@ -172,7 +172,7 @@ export class PrimaryMemory implements SharedMemory {
   /** Whether work is in progress that will free memory, or that must at least finish before more is started. */
   get isReleasing(): boolean {
     const { releases, memory } = this.deps;
-    // Each has its bytes in the log of every member until it is applied.
+    // The bytes of each release stay in every member's log until it is applied.
     if (memory.isLimited && this.hasPlenty) return releases.bytes >= (memory.unitBytes * PLENTY_UNITS) / 2;
     return !releases.isEmpty || (!this.hasPlenty && this.unappliedBytes >= memory.unitBytes * PACE_SHARE);
   }

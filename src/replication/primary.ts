@@ -133,7 +133,7 @@ export class Primary {
 
   /** The newest state. It may be modified only inside `change`. */
   get store(): SegmentStore {
-    if (this.newest === undefined) assert(false, 'a primary that has not taken over answers nothing');
+    if (this.newest === undefined) assert(false, 'a primary serves only after it has taken over');
     this.deps.sums.forget();
     return this.newest.segments;
   }
@@ -354,7 +354,7 @@ export class Primary {
     if (this.newest !== undefined) this.append(this.newest.recorder.takeEntry());
     this.newest?.takeBack();
     this.newest = undefined;
-    // What is still being released is committed, and so released for a backup.
+    // Pending releases are committed, so a replica treats them as finished.
     for (const number of store.releasingNumbers()) store.finishRelease(number);
   }
 
@@ -366,7 +366,8 @@ export class Primary {
     switch (reply.status) {
       case 'matched':
         if (reply.appliedIndex > this.deps.state.log.lastIndex) return this.deps.port.onLacksCommitted();
-        if (reply.index > this.deps.state.log.lastIndex) return; // of a log that this one has replaced
+        // The reply belongs to a log that this one has replaced.
+        if (reply.index > this.deps.state.log.lastIndex) return;
         peer.applied = Math.max(peer.applied, reply.appliedIndex);
         peer.onMatched(reply.index, nowMs, reply.flushedIndex);
         peer.onGranted(this.deps.state.log, reply.index, reply.freeBytes, this.memory.mayGrantsShrink);
@@ -383,7 +384,7 @@ export class Primary {
         peer.rewind();
         return;
       case 'stale':
-        return; // The map that ends this office is on its way.
+        return; // The map that deposes this primary will arrive.
     }
   }
 
@@ -510,7 +511,7 @@ export class Primary {
     if (this.newest !== undefined || this.commitIndex < this.inheritedIndex) return;
     this.newest = newStore();
     this.newest.segments.cap.share(this.memory);
-    // What its predecessor began to write and never finished.
+    // The previous primary may have left incomplete large values.
     if (this.deps.state.store.headless.count > 0) this.change(() => this.store.dropHeadless());
     port.onRolesChanged();
   }

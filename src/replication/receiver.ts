@@ -105,7 +105,7 @@ export class Receiver {
   constructor(deps: ReceiverDeps, configuration: ReceiverConfiguration, state: PartitionState | undefined) {
     assert(
       (state === undefined) === configuration.joinIndex > 0 || configuration.primary === undefined,
-      'a learner begins with nothing, a backup with its state',
+      'a learner starts empty, and a replica with its state',
     );
     this.deps = deps;
     this.configuration = configuration;
@@ -163,7 +163,7 @@ export class Receiver {
       primary !== undefined && configuration.primary !== undefined && sameMember(primary, configuration.primary);
     const isPromoted = this.joinIndex > 0 && configuration.joinIndex === 0;
     if (isPromoted) {
-      // Its stream may have broken since it was declared: whatever was committed since then has been acknowledged here.
+      // Its stream may have broken since it was declared complete, but it has acknowledged everything committed since.
       assert(this.isComplete, 'only a complete learner is promoted');
       this.phase = 'following';
     } else if (this.joinIndex > 0 && !isSamePrimary && primary !== undefined) {
@@ -212,7 +212,7 @@ export class Receiver {
     if (this.phase === 'undecided') this.hold(current, Math.min(append.commitIndex, matched));
     else this.applyThrough(current, Math.min(append.commitIndex, matched));
     const { log } = current;
-    // While nodes do not tell each other of their disks, those that have a journal flush before they acknowledge.
+    // In cluster versions without durable indexes, members with a journal flush before they acknowledge.
     const durableIndex = append.durableIndex ?? (log.journal?.isTold === false ? append.commitIndex : 0);
     log.durableIndex = Math.max(log.durableIndex, Math.min(durableIndex, matched));
     this.matched = matched;
@@ -270,7 +270,7 @@ export class Receiver {
 
   onTransferVerify(from: GroupMember, { joinIndex, index }: TransferVerify): void {
     if (!this.isMyStream(from, joinIndex)) return;
-    // It is asked again.
+    // The primary repeats the request.
     if (this.phase === 'undecided') return;
     const { current } = this;
     if (!isInOrder(current, index)) return this.breakOff();
@@ -303,10 +303,10 @@ export class Receiver {
     const { current } = this;
     this.keptNumbers = undefined;
     if (this.phase === 'undecided' || !isInOrder(current, index) || !this.awaited.has(number)) return this.breakOff();
-    // The cut is committed: it would not have been sent otherwise.
+    // The cut is committed, or it would not have been sent.
     this.applyThrough(current, index);
     const { memory } = this.deps;
-    // What is only kept for later gives way.
+    // Retained copies are dropped to free memory.
     if (!memory.hasSpace(bytes)) this.deps.tryGiveUpKept();
     memory.maybeStretch(bytes);
     if (!memory.hasSpace(bytes)) return this.breakOff('short');

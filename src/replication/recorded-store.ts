@@ -410,7 +410,7 @@ class Inverter implements EntryVisitor {
   private takeBack(to: Location, sizeBytes: number): void {
     const { table } = this.store;
     table.setDead(to, sizeBytes);
-    assert(table.get(segmentOf(to)).length === offsetOf(to) + sizeBytes, 'records are taken back in reverse order');
+    assert(table.get(segmentOf(to)).length === offsetOf(to) + sizeBytes, 'records are undone in reverse order');
     this.store.rewind(segmentOf(to), offsetOf(to));
   }
 

@@ -204,7 +204,7 @@ export function readFacts(reader: ByteReader): TransferFacts {
   checkSizes(facts, length);
   const block = readBlock(reader);
   if (block.length % 8 !== 0) throw new MalformedBytes(`records in ${block.length} bytes`);
-  // A copy: what was received may lie at any multiple of its unit.
+  // The block is copied, because a received buffer may be unaligned.
   const records = new Int32Array(new Uint8Array(block).buffer);
   return { type: 'transfer-facts', ...name, joinIndex, index, facts, length, records };
 }

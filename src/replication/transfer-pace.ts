@@ -193,7 +193,7 @@ export class ForegroundRate {
     period.ticks++;
     period.lateMs += lateMs;
     period.isServing ||= isServing;
-    // The first requests find the limit at once.
+    // The first client requests start the pacing at its minimum.
     if (isServing && this.rate === Infinity) this.rate = LEAST_BYTES_PER_SECOND;
     if (nowMs - period.sinceMs < PERIOD_MS) return;
     this.rate = period.isServing ? this.judged(period.lateMs / period.ticks) : Infinity;

@@ -181,7 +181,7 @@ export class TransferStream {
     const missing = this.question === undefined ? this.cutSegments(store, lastIndex, rebuildsAhead, nowMs) : [];
     if (this.held.length > 0) return missing;
     const hasMoreToSend = this.kept !== undefined && this.remaining.length > 0;
-    // It has nothing to say: what comes next is being rebuilt, or may not go out yet.
+    // The stream is idle while its next segment is being rebuilt or paced.
     if (hasMoreToSend && this.untaken.size === 0 && this.question === undefined) return missing;
     const isAllTaken = this.kept !== undefined && this.remaining.length + this.untaken.size === 0;
     if (isAllTaken) this.state = 'verifying';
@@ -212,10 +212,10 @@ export class TransferStream {
     if (this.state !== 'sending' || this.kept !== undefined) return;
     const known = new Set(numbers);
     this.kept = { form, numbers: known };
-    // Facts are small and free memory there: they go first.
+    // The metadata of kept segments is small and frees memory at the learner, so it is sent first.
     const isKept = ({ number }: Listed): boolean => known.has(number);
     this.remaining = [...this.remaining.filter(isKept), ...this.remaining.filter((listed) => !isKept(listed))];
-    // It was only asked to make it speak.
+    // The query was only a keepalive.
     this.question = undefined;
   }
 
@@ -228,7 +228,7 @@ export class TransferStream {
     this.question = undefined;
     for (const taken of [...this.untaken.keys()]) this.onTakenIn(taken, nowMs);
     if (this.state !== 'verifying') return;
-    // At one index there is one state: a learner that differs has taken something in wrongly.
+    // An index determines the state, so a learner with another digest has loaded something incorrectly.
     if (digest === expected) this.state = 'complete';
     else this.break();
   }
@@ -251,9 +251,10 @@ export class TransferStream {
         if (segment === undefined) this.doneBytes += listed.length;
         else if (this.isPaused && keptAs === undefined) return [];
         else if (!this.flow.mayCut(nowMs)) break;
-        // The facts of a segment that is raw there need no bytes here; of one that is folded, the tags of its keys are among them.
+        // The metadata of a segment that is raw at the learner needs no bytes here. That of a folded one includes the
+        // tags of its keys.
         else if (!segment.isRaw && keptAs !== 'raw') return this.nextMissing(store, at);
-        // A bit that has flipped must not reach the learner, who would refuse the segment again and again.
+        // A corrupt segment must not reach the learner, which would refuse it repeatedly.
         else if (keptAs !== 'raw' && !store.isIntact(segment)) return this.nextMissing(store, at);
         else this.cutOne(store, segment, lastIndex, keptAs);
       }

@@ -38,7 +38,7 @@ export function flawOf(pem: string | Buffer, nowMs: number): string | undefined 
   const { validFrom, validTo, keyUsage } = new X509Certificate(pem);
   if (Date.parse(validTo) < nowMs) return ENDED;
   if (Date.parse(validFrom) > nowMs) return NOT_BEGUN;
-  // Undefined where it is for every purpose.
+  // It is undefined for a certificate without restrictions.
   const purposes = keyUsage as readonly string[] | undefined;
   return purposes === undefined || purposes.includes(FOR_CLIENTS) ? undefined : WRONG_PURPOSE;
 }

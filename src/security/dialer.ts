@@ -83,7 +83,7 @@ export class TlsDialer implements Dialer {
   }
 
   private optionsFor(host: string): ConnectionOptions {
-    // TLS has no way to ask for an address by name; certificates are checked for it all the same.
+    // SNI cannot carry an IP address, but certificates are still checked against it.
     return { host, ecdhCurve: FAST_CURVES, ...(isIP(host) > 0 ? {} : { servername: host }), ...this.options() };
   }
 
@@ -121,7 +121,7 @@ export function withSecret(secret: Buffer): ConnectionOptions {
     ciphers: 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256',
     minVersion: 'TLSv1.3',
     pskCallback: () => ({ psk: secret, identity: SECRET_NAME }),
-    // No certificate is shown where both ends know the key; where one is, the key was not taken.
+    // A handshake with the pre-shared key has no certificate, so a certificate means that the key was rejected.
     checkServerIdentity: () => new Error('it does not know the cluster secret'),
   };
 }

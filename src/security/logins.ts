@@ -85,7 +85,7 @@ export class PasswordLogins implements Logins {
   }
 
   private async compare(user: User | undefined, password: string, who: string): Promise<string | undefined> {
-    // Also those that pause first.
+    // This includes logins that are being delayed.
     if (this.inProgress.size >= MAX_WAITING) {
       throw new DcacheError('OVERLOADED', 'too many password checks are in progress; retry shortly');
     }
@@ -96,7 +96,7 @@ export class PasswordLogins implements Logins {
       for (const one of user?.passwords ?? []) {
         if (await checkPassword(password, [one])) return nameOf(one.hash);
       }
-      // Who asks does not learn from the time that it takes which users there are.
+      // A dummy check keeps the timing from revealing which users exist.
       if (user === undefined || user.passwords.length === 0) await checkPassword(password, []);
     } finally {
       this.running--;
@@ -123,7 +123,7 @@ export class PasswordLogins implements Logins {
     remember(this.failures, who, { ...failures, ...guess, times });
     onFailed();
     const [from = '', user = ''] = who.split(' ');
-    // The first, then every power of two: a program with an old password tries for ever.
+    // Only powers of two are logged, because a client with an old password retries indefinitely.
     if (Number.isInteger(Math.log2(times))) logger.warn({ from, user, times }, 'authentication failed: wrong password');
   }
 }

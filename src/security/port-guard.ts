@@ -68,7 +68,7 @@ const CIPHERS =
 const ALWAYS: SecureContextOptions = {
   ciphers: CIPHERS,
   ecdhCurve: FAST_CURVES,
-  // Without tickets, a session that is "used again" is one that was begun with the key of the nodes.
+  // Without tickets, a reused session can only be one that used the nodes' pre-shared key.
   secureOptions: constants.SSL_OP_NO_TICKET,
 };
 
@@ -98,7 +98,7 @@ export class TlsPortGuard implements PortGuard {
     this.server.on('tlsClientError', (error, socket) => {
       const below = socketBelow(socket);
       this.refuse('handshake', below, `it aborted the handshake (${error.message})`);
-      // Where a port lets one end speak on when the other has ended, TLS leaves the socket open.
+      // TLS leaves a half-open socket open.
       below.destroy();
     });
   }
@@ -111,9 +111,9 @@ export class TlsPortGuard implements PortGuard {
   watch(onConnection: OnConnection): (socket: Socket) => void {
     this.onConnection = onConnection;
     return (socket) => {
-      void socket.remoteAddress; // asked for now, it is known afterwards too
+      void socket.remoteAddress; // Reading the address now caches it for later.
       socket.on('error', () => socket.destroy());
-      // A client may connect for later, and say nothing yet.
+      // A client may connect ahead of time, and send nothing yet.
       const timer = setTimeout(() => {
         socket.off('data', onFirst);
         this.onPlain(socket);

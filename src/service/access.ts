@@ -221,7 +221,7 @@ export class AuthContext {
     await this.access.untilKnown();
     const { access } = this;
     const user = access.userOf(name);
-    // Any password is right then.
+    // Any password is accepted then.
     const isFree = access.isOpen || user?.needsNoPassword === true;
     const proof = isFree ? undefined : await access.logins.check(user, name, password, this.options.from);
     if (!isFree && proof === undefined) {

@@ -38,7 +38,7 @@ export async function numberedScan(
   request: Omit<ScanRequest, 'cursor'>,
   scan: (request: ScanRequest) => Promise<ScanReply>,
 ): Promise<NumberedPage> {
-  // Where they are not known yet the data plane finds out: an answer without it would say that the scan is over.
+  // If the number of partitions is unknown, the data plane determines it. An empty reply would end the scan.
   const ends = isPartitioned ? partitions || MAX_PARTITIONS : 1;
   if (from > 0 && Math.floor((from - 1) / TAGS) >= ends) return { entries: [], next: 0 };
   let page = await scan({ ...request, cursor: cursorOf(from, isPartitioned) });

@@ -17,6 +17,6 @@ export function collectionNumber(collection: Collection): number {
 
 export function collectionOf(number: number): Collection {
   const found = COLLECTIONS[number];
-  assert(found !== undefined, 'only collections that there are have been stored');
+  assert(found !== undefined, 'only known kinds of collections are stored');
   return found;
 }

@@ -57,7 +57,7 @@ export class NotedMisses {
       this.forget(write.key);
       return { ...write, condition: isKnown ? { type: 'absent' } : NO_VERSION };
     }
-    // A long script leaves out what it has deleted without finding it.
+    // A time-sliced script omits its deletes of missing keys.
     if (write.type === 'transaction' && write.atIndex !== undefined) this.numbers.clear();
     if (write.type === 'transaction') return { ...write, requests: write.requests.map((part) => this.settle(part)) };
     if (this.numbers.size === 0) return write;

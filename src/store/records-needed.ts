@@ -170,7 +170,7 @@ function neededForHash(partition: PartitionStore, key: Uint8Array, question: Fie
   if (partition.find(tag, key, 0, key.length) === 0 || partition.found.kind !== RECORD_HASH_HEAD) return first;
   const hash = new StoredHash(partition, key, partition.found);
   const needed = new Set<Location>();
-  // It is replaced with the next name, and ends when the collection is small again.
+  // The signpost is replaced by the next rename, and deleted when the collection becomes small again.
   if (hash.head?.home !== undefined && hash.records !== undefined)
     addUnreadable(partition, hash.records.tagOf(SIGNPOST), needed);
   for (const bucket of bucketsFor(hash, question)) {

@@ -30,7 +30,7 @@ export function removeKeys(store: SegmentStore, fromTag: number, limit: number, 
   const { keys, end, missing } = keysFrom(store, fromTag, limit, database, record);
   let removed = 0;
   for (const { tag, location } of keys) {
-    // It was found damaged by a key further on.
+    // The lookup of a later key has found the segment damaged.
     if (!partition.tryReadAt(location, record)) return { removed, nextTag: tag, missing: [location], required: 1 };
     if (record.kind !== RECORD_HASH_HEAD && !values.isWhole(record)) {
       const fragments = [...neededFor(partition, record.key().slice(), true)];
@@ -63,7 +63,7 @@ function keysFrom(
   let last = fromTag;
   for (let more = partition.index.seek(cursor, fromTag); more; more = partition.index.advance(cursor)) {
     const { tag, location } = cursor;
-    // Not between two of one tag: the next step would see the first one again, and get no further.
+    // A step must not end between two keys with one tag, or the next step would repeat the first and never advance.
     if (looks++ >= limit * LOOKS_A_KEY && tag !== last) return { keys, end: tag, missing: [] };
     last = tag;
     if (!partition.isReadable(location)) return { keys, end: tag, missing: unreadableFrom(store, cursor, limit) };

@@ -116,7 +116,7 @@ export class LineWriter {
         sleepSync(RETRY_MS);
       }
     }
-    // Nobody reads, or nothing can be written. There is no other place to say so; the next line may get through.
+    // The lines cannot be written, and there is nowhere else to report that. Later lines may succeed.
     if (rest.length > 0) this.lost += lines;
   }
 

@@ -14,7 +14,7 @@ export const nowMs = performance.now.bind(performance);
 export const realScheduler: Scheduler = {
   soon: (task) => queueMicrotask(task),
   nextIteration: (task) => void setImmediate(task),
-  // A program makes its requests when promises settle, behind the read that has answered the last.
+  // An application issues its requests when promises settle, after the read that answered the previous ones.
   whenGathered: (task) => void setImmediate(task),
   after: (delayMs, task) => {
     const timer = setTimeout(task, delayMs);

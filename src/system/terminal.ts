@@ -19,7 +19,7 @@ export function watchTerminal(): void {
     return;
   }
   process.once('exit', () => {
-    // Node gives a terminal back as it was, and aborts where that is gone, unless the descriptor is closed.
+    // Node restores the terminal's mode at exit, and aborts if the terminal is gone, unless the descriptor is closed.
     for (const fd of onTerminal) if (!isatty(fd)) closeSync(fd);
   });
 }

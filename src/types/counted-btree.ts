@@ -229,7 +229,7 @@ export class CountedBTree {
   /** Inserts an element by rank. With short separators, the rank determines the leaf only at the end. */
   insert(place: number, element: Uint8Array): void {
     const path: Step[] = [];
-    // It goes behind its predecessor, so that no page but the very first gets another first element.
+    // The element is inserted after its predecessor, so only the first page can get a new first element.
     const { page, number, index } = this.descend(Math.max(0, place - 1), path);
     this.insertAt(path, { page, number, index: place === 0 ? 0 : index + 1 }, element);
   }

@@ -117,7 +117,7 @@ export class List implements OpenCollection {
       return;
     }
     this.insert(isLeft ? 0 : this.length, element);
-    // The root grows by this, which a full store would not let a pop do.
+    // The conversion enlarges the root, which a pop must not do in a full store.
     if (!tree.isOnePage && tree.form === 'plain' && this.fields.allowsCompactTrees) tree.convertTo('deque');
   }
 

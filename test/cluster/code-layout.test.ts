@@ -63,5 +63,5 @@ test('with more nodes than positions there are more groups, and every node still
 });
 
 test('too few nodes are a defect of the caller', () => {
-  expect(() => defaultGroups(nodes(4), 3, 2)).toThrow(/a node for every position/);
+  expect(() => defaultGroups(nodes(4), 3, 2)).toThrow(/every position has a node/);
 });

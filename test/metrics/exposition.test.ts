@@ -38,7 +38,7 @@ test('the order in which labels are written does not matter', () => {
 
 test('a counter refuses to go back', () => {
   const counter = new MetricsRecorder().counter('raftProposals', { result: 'accepted' });
-  expect(() => counter.add(-1)).toThrow('a counter never goes back');
+  expect(() => counter.add(-1)).toThrow('a counter never decreases');
 });
 
 test('a gauge is read when somebody looks; a later reader replaces the earlier', () => {

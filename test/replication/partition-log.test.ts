@@ -25,7 +25,7 @@ describe('the log of a partition', () => {
     log.append(entries(1, 2, 5));
     expect(() => log.append([entry(4, 5)])).toThrow('without gaps');
     expect(() => log.append([entry(2, 5)])).toThrow('without gaps');
-    expect(() => log.append([entry(3, 4)])).toThrow('do not go back');
+    expect(() => log.append([entry(3, 4)])).toThrow('never decrease');
   });
 
   it('gives slices up to an index and a size, one entry at least', () => {
@@ -47,7 +47,7 @@ describe('the log of a partition', () => {
     expect([log.lastIndex, log.lastEpoch, log.bytes]).toEqual([3, 1, 30]);
     log.append(entries(4, 1, 9));
     log.dropThrough(3);
-    expect(() => log.truncateFrom(3)).toThrow('only what is held');
+    expect(() => log.truncateFrom(3)).toThrow('only retained entries');
     log.truncateFrom(4);
     expect([log.firstIndex, log.lastIndex, log.lastEpoch, log.bytes]).toEqual([4, 3, 1, 0]);
   });

@@ -114,7 +114,7 @@ export class DictionaryMaker {
     if (storedBytes < timings.leastStoredBytes) return;
     const opened = tables.reduce((sum, table) => sum + table.opened, 0);
     const inUse = tables.reduce((sum, table) => sum + table.count, 0);
-    // The first segments of a store are small: their number alone would hide that it has grown.
+    // The first segments of a store are small, so their number alone would hide its growth.
     const hasGrown = storedBytes - this.storedBefore >= CHANGED_SHARE * this.storedBefore;
     if (nowMs < this.nextTrialMs && !hasGrown && opened - this.openedBefore < CHANGED_SHARE * inUse) return;
     this.openedBefore = opened;
@@ -147,7 +147,7 @@ export class DictionaryMaker {
       this.pauseMs = timings.changedMs;
       this.deps.propose({ type: 'open-dictionary', number: now.next, bytes: dictionary });
     } catch (error) {
-      // Values stay as they are, and another try comes.
+      // Values stay uncompressed until the next attempt.
       logger.warn(errorFields(error), 'training a compression dictionary failed');
     } finally {
       this.isTrying = false;

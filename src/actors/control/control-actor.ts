@@ -307,7 +307,7 @@ export class ControlActor implements PeerHandler {
 
   /** Records a peer's identity. Throws NODE_ID_IN_USE if the peer is a duplicate of a running node. */
   private getToKnow(speaker: NodeIdentity): void {
-    // Without a place of its own this node cannot tell whose it is.
+    // A node that is not a member yet has no member list to consult.
     if (this.participant === undefined || this.disposed) return;
     this.participant.onPeerIdentity(speaker);
     if (this.peers.onPeerIdentity(speaker)) this.onMembersChanged();

@@ -158,7 +158,7 @@ export class Participant {
   }
 
   tick(): void {
-    // First the membership looks who is active: the tick may be the one on which the core begins to ask that anew.
+    // Membership goes first, because this tick may make the core reset its record of active peers.
     if (this.isLeader) this.membership.onTick();
     const isDue = this.raft.ticksUntilDue === 1;
     this.raft.tick();
@@ -176,7 +176,7 @@ export class Participant {
     try {
       this.raft.step(messages);
     } catch (error) {
-      // The messages are well-formed and the core refuses what it cannot use: the log cannot be read, or there is a defect.
+      // The core rejects invalid messages itself, so this is an unreadable log or a defect.
       this.deps.fail(error);
     }
   }
@@ -242,12 +242,12 @@ export class Participant {
     if (status.softState.role !== 'leader') return false;
     const others = status.peers.filter((peer) => peer.id !== status.id && !peer.learner);
     const active = others.filter(({ recentlyActive }) => recentlyActive);
-    // With each election timeout the core forgets who is active, until the next answers are there.
+    // The core resets its record of active peers at each election timeout, until their next responses.
     const voters = active.length > 0 ? active : others.filter(({ id }) => this.deps.transport.connected().has(id));
     const most = Math.max(...voters.map(({ match }) => match));
     const best = voters.filter(({ match }) => match === most);
     if (best.length === 0) return false;
-    // Any of them: two nodes that are to be removed at the same time would hand it to each other for ever.
+    // The choice is random, because two nodes that are both being removed would otherwise keep choosing each other.
     const { id } = this.deps.prng.pick(best);
     this.raft.transferLeader(id);
     return true;
@@ -261,7 +261,7 @@ export class Participant {
     return new RaftStateMachine(
       {
         id: identity.raftId,
-        // Entries are kept behind the snapshot, but the state begins with it.
+        // The log retains entries before the snapshot, but the state starts from the snapshot.
         applied: state.begin(),
         prng: prng.fork(),
         electionTicks: timings.electionTicks,
@@ -277,7 +277,7 @@ export class Participant {
         log,
         scheduler,
         logger,
-        // In ecc mode what is committed is the map, which the other nodes wait for.
+        // In ecc mode the log holds the map, whose changes the other nodes wait for.
         holdsCommitNotices: options.ecc === undefined,
         listener: {
           send: (messages) => this.send(messages),
@@ -326,7 +326,7 @@ export class Participant {
   private onCommitted(entries: readonly Entry[]): void {
     const last = entries.at(-1);
     this.appliedTerm = last?.term ?? this.appliedTerm;
-    // A follower's store is needed by nobody but its reads, so it is brought up to date for many entries at a time.
+    // Only a follower's own reads need its store, so it applies entries in large batches.
     const isAwaited = this.isLeader || this.ecc !== undefined || (entries[0]?.index ?? 0) <= this.awaitedIndex;
     if (isAwaited || payloadBytes(entries) >= HANDED_OVER_BYTES) this.deps.emit(committedEvent(entries));
     else this.deps.emitLater(committedEvent(entries));

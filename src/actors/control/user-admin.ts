@@ -62,7 +62,7 @@ export class UserAdmin {
   private async command(plan: (users: Users) => UserCommand): Promise<void> {
     const { raft, members, users } = this.deps;
     requireUsers(members.version);
-    // Another caller may have been faster when this one goes on.
+    // Another caller may have proposed a change while this one waited.
     while (users.lastIndex < this.proposedIndex) await this.isApplied(this.proposedIndex).catch(notProposed);
     const proposal = raft.propose(encodeUserCommand(plan(users.current)));
     if (proposal.type !== 'appended') notProposed();

@@ -143,7 +143,7 @@ function roleOf({ speaker, softState, confState, founding, members }: ViewDeps):
   const { raftId } = speaker;
   if (confState.voters.includes(raftId) || confState.votersOutgoing.includes(raftId)) return softState.role;
   if (confState.learners.includes(raftId)) return isAdditionalWorker(speaker.nodeId, speaker) ? 'worker' : 'learner';
-  // A raft id below nextRaftId has been given out as far as this node has read the log; not to be in force means removed.
+  // A Raft id below `nextRaftId` has been assigned, so a node that is not in the configuration was removed.
   return raftId < members.nextRaftId ? 'removed' : 'joining';
 }
 

@@ -46,7 +46,7 @@ export class FieldSweeper {
     if (this.isScheduled || this.queued.size === 0) return;
     this.isScheduled = true;
     this.deps.scheduler.nextIteration(() => {
-      // Steps that complete at once must not keep the loop going.
+      // Steps that complete synchronously must not keep the loop running.
       let free = MOST_IN_FLIGHT - this.inFlight;
       this.isScheduled = false;
       for (const name of this.queued) {

@@ -38,7 +38,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** Whether its change has a position in a log. Later changes may follow it there, so it is not retried. */
   isPlaced = false;
 
-  // The RPC server's.
+  // The fields of the RPC server.
   counting: Counting | undefined;
   /** The client's address. Undefined for a forwarded request, since the forwarding node has recorded it. */
   from: string | null | undefined;
@@ -47,7 +47,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** The backoff before the next retry. 0 means that the client retries by itself. */
   pauseMs = 0;
 
-  // The router's.
+  // The fields of the router.
   among: Among | undefined;
   /** The index in the set of in-flight requests, or -1 if it is in none. */
   place = -1;
@@ -67,7 +67,7 @@ export abstract class PendingRequest<Request extends KvRequest = KvRequest> impl
   /** When it first met a key that is reserved for blocked clients (I56), on the scheduler's clock. */
   deferredAtMs: number | undefined;
 
-  // The partition's, in ecc mode, from when it is decided.
+  // The fields of the partition in ecc mode, once the request is decided.
   decided: KvReply | undefined;
   /** The log index that must be committed before the reply may be sent. */
   restsOn = 0;

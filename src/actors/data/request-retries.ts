@@ -102,7 +102,7 @@ export class Outcomes implements Counting {
  * another node.
  */
 function mayBeDoneLater({ code, retryable }: DcacheError, request: KvRequest): boolean {
-  // A read-only script that was forwarded has changed nothing, whatever became of it.
+  // A forwarded read-only script has changed nothing, whatever its outcome.
   if (code === 'OUTCOME_UNKNOWN') return isScripted(request) && request.script.readsOnly;
   return retryable && code !== 'SHUTTING_DOWN';
 }

@@ -53,7 +53,7 @@ export class LoadMeter {
     for (const { group, requests, answered: ofPlace } of answered) {
       const { sinceMs, processor } = this.known.get(group) ?? { sinceMs: nowMs, processor: 0 };
       const share = total === 0 ? 0 : (millionths * ofPlace) / total;
-      // The average over all the time that the place has been here, as long as that is short.
+      // While the position is new here, this is the average since its arrival.
       const part = sinceMs === nowMs ? 0 : passedMs / Math.min(AVERAGE_MS, nowMs - sinceMs);
       next.set(group, { sinceMs, requests, processor: processor + (share - processor) * Math.min(1, part) });
     }

@@ -42,7 +42,7 @@ export class LocalGroup implements GroupPort {
   private readonly holds = new Map<number, NearHolds>();
   /** Set while the core is sending. Events that it emits meanwhile are handled in the same step. */
   private isFlushing = false;
-  // What the core has said, for the next step.
+  // The core's outputs, which the next step processes.
   private hasOtherRoles = false;
   private committed: number[] = [];
   private readonly needed: (readonly [position: number, number: number])[] = [];
@@ -74,7 +74,7 @@ export class LocalGroup implements GroupPort {
     } else if (message.type === 'shard-suspect') this.deps.suspect(message.group, message.stripe);
     else this.replica.onMessage(from, message, nowMs);
     if (message.type === 'transfer-taken') this.recovery.onTransferred(message.position, message.number);
-    // A backup has answered at once.
+    // A replica has replied synchronously.
     if (message.type !== 'append' || steps.deps.reclaim.isInProgress) steps.later(this);
   }
 
@@ -335,7 +335,7 @@ export class LocalGroup implements GroupPort {
       scheduler,
       tagOf: (key) => {
         const service = services[position];
-        assert(service !== undefined, 'keys are decided where they are led');
+        assert(service !== undefined, 'only a primary decides requests for keys');
         return service.primary.store.partition.keyTag(key);
       },
       sureForMs: () => (services[position]?.mayPromise === true ? lease.leftMsFor(id) : 0),

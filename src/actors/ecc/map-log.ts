@@ -49,7 +49,7 @@ export class MapLog {
   }
 
   onMap(index: number): void {
-    assert(index >= this.applied.index, 'the map never goes back');
+    assert(index >= this.applied.index, 'the map index never decreases');
     if (this.told.index === index) this.applied = this.told;
     else this.applied = { ...this.applied, index };
   }

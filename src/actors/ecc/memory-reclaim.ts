@@ -101,7 +101,8 @@ export class MemoryReclaim {
       return this.deps.reportPressure();
     }
     let hasGained = comingBytes > 0;
-    // All partitions open segments by turns: what was last used within one round counts as equally cold, and so does what has to go in any case.
+    // Partitions open segments in rotation, so everything that was last used within one round counts as equally cold,
+    // as does anything that must be evicted anyway.
     const coldestAt = Math.min(...services.map(({ primary }) => primary.store.coldestAt));
     const coldUntil = coldestAt + services.length + memory.missingBytes / memory.unitBytes;
     memory.evictedAt = coldestAt < AFTER_ALL_OTHERS ? coldestAt : coldestAt - AFTER_ALL_OTHERS;
@@ -112,11 +113,11 @@ export class MemoryReclaim {
         service.primary.store.coldestAt > coldUntil || memory.isEnough(comingBytes + deadBytesOf(services));
       if (service.upkeep.relieve(budgetBytes, { onlyCleans })) hasGained = true;
     }
-    // The dead bytes may be in a partition whose turn has not come.
+    // The dead bytes may be in a partition that this step has not reached.
     hasGained ||= neededBytes <= 0 && cleansAny();
-    // With more partitions than steps, the others may have something yet.
+    // With more partitions than steps, the others may still have reclaimable memory.
     if (!hasGained && services.length > MAX_STEPS && this.turn % services.length >= MAX_STEPS) return;
-    // What is left are values that are better kept, at a stand-in.
+    // Only the values of an acting primary remain, which are evicted last.
     if (!hasGained) hasGained = services.some((service) => service.upkeep.relieve(budgetBytes, { isLastResort: true }));
     memory.onReclaim(hasGained);
     if (hasGained) this.parity = undefined;

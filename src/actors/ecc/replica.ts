@@ -127,6 +127,6 @@ export interface ReplicaSpec {
 
 export function newGroupReplica(group: Group, spec: ReplicaSpec, port: GroupPort): Replica {
   const { clusterId, ...parts } = spec;
-  assert(shardPositionOf(group, spec.self.nodeId) >= 0, 'a node has a part in groups in which it has a place');
+  assert(shardPositionOf(group, spec.self.nodeId) >= 0, 'a node has a role in every group in which it has a position');
   return new GroupReplica({ ...parts, port, hash: new SipKeyHash(seedOfCluster(clusterId)) }, group);
 }

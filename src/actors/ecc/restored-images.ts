@@ -102,7 +102,7 @@ export class RestoredImages {
       else discard(image, this.pool);
       const isResumed = fits && inSyncMember(group, self.nodeId)?.incarnation === self.incarnation;
       if (isResumed) this.unused.delete(id);
-      // What the journal speaks for is the business of whoever goes on with that.
+      // An image with a journal is adopted by the code that replays the journal.
       if (image.journal === undefined && !(isResumed && tryAdopt(image))) listener?.onSpent(id);
     }
     this.watchForLosses(map, mapIndex);

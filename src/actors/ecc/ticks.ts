@@ -59,7 +59,7 @@ export class Ticks {
 
   private next(): void {
     const { scheduler } = this.deps;
-    this.cancel(); // the next one is planned already if a tick has itself found something to do
+    this.cancel(); // A tick that found work has already scheduled the next one.
     const isCalm = this.ticksWithoutWork >= QUIET_TICKS && this.deps.isAtRest();
     const ticks = !isCalm ? 1 : this.ticksWithoutRequests < QUIET_TICKS ? UPKEEP_TICKS : RARE_TICKS;
     this.together = ticks;

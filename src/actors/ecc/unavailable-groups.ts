@@ -69,7 +69,7 @@ export class UnavailableGroups {
   }
 
   private ofGroup(id: number, concerned: (group: Group) => readonly GroupMember[]): DcacheError | undefined {
-    if (this.reported.length === 0) return undefined; // asked about every request
+    if (this.reported.length === 0) return undefined; // This runs for every request.
     const group = this.map.groups[id];
     const trouble = this.current.find((reported) => reported.group === id);
     if (group === undefined || trouble === undefined) return undefined;

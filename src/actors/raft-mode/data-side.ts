@@ -93,7 +93,7 @@ export class DataSide {
         void this.cut();
         return;
       case 'users':
-        return; // of those who let requests in
+        return; // The listeners handle it.
       case 'dictionaries':
         this.dictionaries = event.dictionaries;
         this.deps.compression?.onDictionaries(event.index, event.dictionaries);
@@ -104,7 +104,7 @@ export class DataSide {
       case 'leave-refused':
       case 'unreachable':
       case 'troubles':
-        throw new InvariantViolation('the cluster map and leases are of ecc mode');
+        throw new InvariantViolation('the cluster map and leases exist only in ecc mode');
       default:
         this.deps.router.onEvent(event);
     }
@@ -116,7 +116,7 @@ export class DataSide {
     const { dictionaries } = this;
     this.restoring = true;
     try {
-      // The old state first, or there would be two, and twice the memory. Nobody is answered from it any more.
+      // The old state is dropped first, so that memory does not double. It no longer serves requests.
       stateMachine.store.batches.replace(new Map());
       stateMachine.store.apply({ type: 'flush' });
       const restore = stateMachine.store.startRestore();

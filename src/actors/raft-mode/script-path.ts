@@ -101,7 +101,7 @@ export class ScriptPath {
   run(now: LogTime): void {
     if (this.waiting.length === 0) return;
     this.overtaken = false;
-    // What it has done has to be first in the log.
+    // The effects of the time-sliced script must come first in the log.
     if (this.goOnWithLong(now)) return;
     for (const group of this.takeGroups()) this.runTogether(group, now.timeMs - now.clockOffsetMs);
   }
@@ -162,7 +162,7 @@ export class ScriptPath {
     const groups = new Set<Group>();
     const groupOf = new Map<string, Group>();
     const left: PendingScript[] = [];
-    // What comes later for the same keys waits behind it.
+    // Later scripts for the same keys wait behind it.
     const heldUp = new Set<string>();
     for (const pending of this.waiting) {
       if (pending.settled) continue;

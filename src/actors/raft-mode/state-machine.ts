@@ -87,8 +87,8 @@ export class StateMachine {
 
   /** Called after the store has been replaced by a snapshot. */
   onRestored(index: number, term: number, dictionaries: Dictionaries): void {
-    assert(index >= this.applied, 'a snapshot never takes the state back');
-    assert(this.begun === undefined, 'a snapshot comes between two entries');
+    assert(index >= this.applied, 'a snapshot is not older than the state');
+    assert(this.begun === undefined, 'a snapshot is installed between two entries');
     this.takeDictionaries(dictionaries);
     this.applied = index;
     this.appliedEntryTerm = term;
@@ -141,7 +141,7 @@ export class StateMachine {
       if (write.atIndex !== index || place > 0) return { type: 'transaction', replies: null };
       assert(
         write.lastDeletes === undefined || writes.length === 1,
-        'nothing of an entry comes behind its last deletes',
+        'the final deletes of an entry are its last writes',
       );
       const reply = store.apply(write);
       const isDone = reply.type === 'transaction' && reply.replies !== null;

@@ -102,7 +102,7 @@ export class DegradedReads implements SegmentRebuilder {
       const missing = numbers.filter((number) => this.missing(position, number) !== undefined);
       await Promise.all(missing.map((number) => this.shared(position, number, priority)));
     } finally {
-      // Whoever waited goes on in this turn.
+      // The waiting requests use the segment within this iteration.
       this.deps.scheduler.nextIteration(unpin);
     }
   }
@@ -229,12 +229,12 @@ export class DegradedReads implements SegmentRebuilder {
     const { replica } = this.deps;
     const { number, checksum } = segment;
     const store = replica.state(position)?.store;
-    // It may have been released, or the role been lost, while the codec was at work.
+    // The segment may have been released, or the role lost, while the codec ran.
     if (store?.table.maybe(number) !== segment || this.missing(position, number) === undefined) return;
     store.restoreBytes(number, bytes);
     this.deps.onRebuilt?.();
     replica.parity?.refold(position, number, bytes, checksum);
-    // At a data holder the segment is its shard, which stays.
+    // At a data holder the segment is its shard, and is kept.
     if (replica.parity === undefined) return;
     this.cache.add(store.table, segment);
     this.cache.makeSpace();

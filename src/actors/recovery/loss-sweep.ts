@@ -127,7 +127,7 @@ export class LossSweep {
         const rounds = (before.find((known) => known.segment === segment)?.rounds ?? 0) + 1;
         if (verdict === 'undecodable') found.push({ ...suspect, rounds });
       }
-      // What was found is of an epoch that is over.
+      // The result belongs to an earlier epoch.
       if (this.group?.epoch !== group.epoch) return;
       this.suspicions.set(position, found);
       this.giveUp(group, position, found);

@@ -83,7 +83,7 @@ export class RebuildScheduler {
   private nextOf(priority: RebuildPriority): Waiting | undefined {
     const inProgress = this.running.urgent + this.running.patient;
     const bytesOfOne = this.memory.unitBytes * (this.nodes + 2);
-    // Those that have begun in this turn have not taken their buffers yet.
+    // Rebuilds that began in this iteration have not allocated their buffers yet.
     const hasSpace =
       this.running[priority] < MAX_UNDER_WAY[priority] && this.memory.hasSpace(bytesOfOne * (inProgress + 1));
     if (inProgress > 0 && !hasSpace) return undefined;

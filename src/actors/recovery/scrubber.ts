@@ -178,7 +178,7 @@ export class Scrubber {
         pass.progress = added(pass.progress, findings, bytes, mended);
       }
       dueMs = Math.max(dueMs, scheduler.nowMs() - 1000) + (bytes / pass.bytesPerSecond) * 1000;
-      // Other work has its turn in any case.
+      // The pause lets other work run even if no delay is due.
       await this.pause(Math.max(0, dueMs - scheduler.nowMs()));
     }
     return left;

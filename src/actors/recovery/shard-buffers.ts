@@ -34,11 +34,11 @@ export class ShardBuffers {
     const sizeBytes = buffer.length;
     assert(
       buffer.buffer instanceof SharedArrayBuffer && buffer.buffer.byteLength === sizeBytes,
-      'a buffer comes whole',
+      'a buffer is complete',
     );
     if (this.idleBytesTotal + sizeBytes > MAX_IDLE_BYTES) return;
     const others = this.idle.get(sizeBytes) ?? [];
-    assert(!others.includes(buffer), 'a buffer is given back once');
+    assert(!others.includes(buffer), 'a buffer is released once');
     this.idle.set(sizeBytes, others);
     others.push(buffer);
     this.idleBytesTotal += sizeBytes;

@@ -133,7 +133,7 @@ export class ShardFetcher {
       nextWaveMs = nowMs + stretch * REST_MS;
     };
     this.questions.set(requestId, question);
-    // A shard of each other, of this node, and the result: from the question on, since the answers come when they do.
+    // Memory for every shard and the result is reserved with the request, since replies can arrive at any time.
     const bufferBytes = (this.others.length + this.learners.length + 2) * view.shardBytes;
     memory.addBuffer(bufferBytes);
     try {

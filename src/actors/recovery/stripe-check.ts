@@ -140,7 +140,7 @@ export class StripeCheck {
       if (hashBytes(segment.bytes, segment.length, 0) === checksum) return 'right';
       logger.warn({ group, position, stripe: number }, 'a segment is corrupt');
       table.dropBytes(number);
-      // It was a cache: what is folded is in the parity shards.
+      // The raw bytes were only a cache of what the parity shards contain.
       if (replica.parity?.has(position, number, checksum) === true) return 'mended';
     }
     try {

@@ -23,7 +23,7 @@ export type Numbers<Name extends string> = Readonly<Record<Name, number>>;
  * the same `names`.
  */
 export function newPublishedNumbers(names: readonly string[]): SharedArrayBuffer {
-  assert(names.length > 0 && new Set(names).size === names.length, 'published numbers have names of their own');
+  assert(names.length > 0 && new Set(names).size === names.length, 'published numbers have distinct names');
   return new SharedArrayBuffer(bytesFor(names));
 }
 
@@ -43,7 +43,7 @@ export class NumbersWriter<Name extends string> {
   private readonly halves = new Int32Array(this.double.buffer);
 
   constructor(memory: SharedArrayBuffer, names: readonly Name[]) {
-    assert(memory.byteLength === bytesFor(names), 'published numbers and their memory belong together');
+    assert(memory.byteLength === bytesFor(names), 'the memory matches the published numbers');
     this.names = names;
     this.cells = new Int32Array(memory);
   }
@@ -70,7 +70,7 @@ export class NumbersReader<Name extends string> {
   private latest: { readonly sequence: number; readonly numbers: Numbers<Name> } | undefined;
 
   constructor(memory: SharedArrayBuffer, names: readonly Name[]) {
-    assert(memory.byteLength === bytesFor(names), 'published numbers and their memory belong together');
+    assert(memory.byteLength === bytesFor(names), 'the memory matches the published numbers');
     this.names = names;
     this.cells = new Int32Array(memory);
   }
@@ -83,7 +83,8 @@ export class NumbersReader<Name extends string> {
     for (;;) {
       const sequence = Atomics.load(this.cells, SEQUENCE);
       if (this.latest?.sequence === sequence) return this.latest.numbers;
-      this.latest = { sequence, numbers: this.readSlot(sequence) }; // whole only if the sequence is found unchanged
+      // The copy is valid only if the sequence is unchanged afterwards.
+      this.latest = { sequence, numbers: this.readSlot(sequence) };
     }
   }
 
@@ -94,6 +95,6 @@ export class NumbersReader<Name extends string> {
       for (let half = 0; half < HALVES; half++) this.halves[half] = Atomics.load(this.cells, cell++);
       numbers[name] = this.double[0] ?? 0;
     }
-    return numbers as Numbers<Name>; // every name was set
+    return numbers as Numbers<Name>; // Every name has been set.
   }
 }

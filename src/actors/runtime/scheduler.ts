@@ -44,7 +44,7 @@ export const eventLoopScheduler: Scheduler = {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);
   },
-  // Not performance.now(): each thread counts that from its own start.
+  // `performance.now()` has a different origin in each thread.
   nowMs: () => {
     const time = hrtime();
     return time[0] * 1e3 + time[1] / 1e6;

@@ -51,7 +51,7 @@ export class Slices {
 
   private run(): void {
     const beganMs = this.scheduler.nowMs();
-    // What a piece adds is for the next slice, however little time has passed.
+    // Work that a piece adds belongs to the next slice.
     const pieces = this.waiting;
     this.waiting = [];
     let done = 0;

@@ -205,7 +205,7 @@ export class ThreadActor<A, Event = never> {
     try {
       reply = await send();
     } catch (cause) {
-      // All that Comlink itself rejects with: the host catches what the actor throws.
+      // This is an error of Comlink itself, because the host catches the actor's errors.
       const reason = reasonOf(cause);
       const what = `an argument or the result of ${method} cannot be sent to another thread: ${reason}; send plain data`;
       throw new DcacheError('INTERNAL', what, { cause });
@@ -225,7 +225,7 @@ export class ThreadActor<A, Event = never> {
           onTaken?.();
         }
         if (message.events.length === 0) return;
-        return this.deps.onEvents?.(message.events as readonly Event[]); // emitted by the actor whose event type this is
+        return this.deps.onEvents?.(message.events as readonly Event[]); // The actor emits only events of this type.
       case 'failed':
         return this.onEnded(decodeError(message.error));
       default:
@@ -240,7 +240,7 @@ export class ThreadActor<A, Event = never> {
     for (let last = receiveMessageOnPort(port); last !== undefined; last = receiveMessageOnPort(port)) {
       port.emit('message', last.message);
     }
-    setImmediate(() => this.onEnded(error)); // Comlink's promises are settled by then
+    setImmediate(() => this.onEnded(error)); // Comlink's promises have settled by then.
   }
 
   /** Called when the actor has failed or its thread has exited. */
@@ -303,7 +303,7 @@ function refTo<A>(call: (method: string, args: readonly unknown[]) => Promise<un
       if (typeof name !== 'string' || name === 'then') return undefined;
       return (...args: readonly unknown[]) => call(name, args);
     },
-  }) as ActorRef<A>; // the one place where names meet types: the compiler checks every use of the ref instead
+  }) as ActorRef<A>; // The proxy is untyped, and the compiler checks every use of the ref instead.
 }
 
 /**

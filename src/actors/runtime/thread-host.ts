@@ -65,7 +65,7 @@ export function runActorThread<A extends object, Options, Event = never>(
   factory: ActorFactory<A, Options, Event>,
   hangUp: () => void = () => undefined,
 ): void {
-  const start = workerData as (ThreadStart & { readonly options: Options }) | null; // set by ThreadActor
+  const start = workerData as (ThreadStart & { readonly options: Options }) | null; // `ThreadActor` sets this.
   assert(start !== null && typeof start === 'object' && 'port' in start, 'an actor thread is started by its owner');
   const { port, options } = start;
   const post = (message: ThreadPost, buffers: readonly ArrayBuffer[] = []): void =>
@@ -84,14 +84,14 @@ export function runActorThread<A extends object, Options, Event = never>(
       taken = 0;
       isAwaited = false;
     } catch (error) {
-      fail(error); // an event that is not plain data
+      fail(error); // An event could not be cloned.
     }
   };
   const fail = (error: unknown): void => {
     if (hasFailed) return;
     flush();
     hasFailed = true;
-    // In a turn of its own: the failure may have come with a request that is still being read.
+    // The failure may stem from a request that is still being read, so it is reported in a later iteration.
     void nextIteration().then(() => {
       hangUp();
       post({ post: 'failed', error: encodeError(error) });
@@ -104,7 +104,7 @@ export function runActorThread<A extends object, Options, Event = never>(
   const answer = async (actor: A, method: string, args: readonly unknown[]): Promise<Reply> => {
     let reply: Reply | undefined;
     try {
-      // The call is one step; what it returns may take its time.
+      // The call is one synchronous step, but may return a promise.
       const value = hasFailed ? undefined : await call(actor, method, args);
       reply = transfer({ type: 'answer', value }, handedOver([value]));
     } catch (error) {
@@ -160,8 +160,8 @@ const NEVER = new Promise<never>(() => undefined);
 
 function call(actor: object, method: string, args: readonly unknown[]): unknown {
   const handler: unknown = Reflect.get(actor, method);
-  if (handler === undefined && method === 'dispose') return undefined; // nothing to dispose of
-  assert(typeof handler === 'function', `an actor has the message ${method}`);
+  if (handler === undefined && method === 'dispose') return undefined;
+  assert(typeof handler === 'function', `the actor has a method ${method}`);
   return Reflect.apply(handler, actor, args);
 }
 

@@ -45,7 +45,7 @@ export class LinkFlow {
     source.on('data', (bytes: Buffer) => this.onData(bytes));
     target.on('drain', () => this.pump());
     source.on('end', () => this.onEnd());
-    // An end that fails is closed, and so is the other: that is what the two see of each other.
+    // A failure of one end closes the other, as it would without the proxy.
     source.on('error', () => target.destroy());
     source.on('close', (hadError) => (hadError ? target.destroy() : this.onEnd()));
     target.on('close', () => {

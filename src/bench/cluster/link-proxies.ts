@@ -192,7 +192,7 @@ function inodesByAddress(): Map<string, string> {
   const ends = lines
     .map((line) => line.trim().split(/\s+/))
     .map((fields) => [`${fields[1]} ${fields[2]}`, fields[9] ?? '']);
-  // A port that is used again has lines of connections that are over as well, which nobody holds.
+  // A reused port also lists closed connections, which have no inode.
   return new Map(ends.filter(([, inode]) => inode !== '0') as [string, string][]);
 }
 
@@ -215,7 +215,7 @@ function inodesHeldBy(pid: number): string[] {
   try {
     return readdirSync(folder).flatMap((fd) => /^socket:\[(\d+)\]$/.exec(linkOf(`${folder}/${fd}`))?.[1] ?? []);
   } catch {
-    return []; // the process has ended
+    return []; // The process has exited.
   }
 }
 
@@ -223,6 +223,6 @@ function linkOf(file: string): string {
   try {
     return readlinkSync(file);
   } catch {
-    return ''; // closed since the folder was read
+    return ''; // The descriptor was closed after the listing.
   }
 }

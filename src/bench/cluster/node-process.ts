@@ -45,7 +45,7 @@ export class NodeProcess {
     const inherited = Object.entries(process.env).filter(([variable]) => !variable.startsWith('DCACHE_'));
     const child = spawn(program, args, {
       stdio: withChannel ? ['ignore', log, log, 'ipc'] : ['ignore', log, log],
-      // Ctrl-C reaches the whole terminal group; what was started is stopped by this process, in its own time.
+      // Ctrl-C reaches the whole process group, but this process stops its children itself.
       detached: true,
       env: { ...Object.fromEntries(inherited), ...env },
     });

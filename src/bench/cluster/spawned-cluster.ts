@@ -164,7 +164,7 @@ export class SpawnedCluster {
       try {
         return await fetchClusterReport(this.endpoints[i] ?? '', ASK_TIMEOUT_MS);
       } catch (error) {
-        if (!(error instanceof DcacheError)) throw error; // not up yet: the next one may be
+        if (!(error instanceof DcacheError)) throw error; // This node is not up yet, but the next may be.
       }
     }
     return undefined;

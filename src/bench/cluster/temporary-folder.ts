@@ -27,7 +27,7 @@ export function temporaryRoot(typeOf: (folder: string) => number = (folder) => s
   try {
     return typeOf(usual) === TMPFS && typeOf(ON_DISK) !== TMPFS ? ON_DISK : usual;
   } catch {
-    return usual; // there is no other
+    return usual; // No other directory exists.
   }
 }
 
@@ -38,7 +38,7 @@ export function makeTemporaryFolder(name: string): string {
 }
 
 export function removeTemporaryFolder(folder: string): void {
-  // A process that was killed a moment ago may still have the system write its last pages there.
+  // The kernel may still be writing the last pages of a process that was just killed.
   rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
   folders.delete(folder);
 }

@@ -65,7 +65,7 @@ export interface DemoResult extends DemoMemory {
 export async function runDemo(values: number, events: DemoEvents, signal: AbortSignal): Promise<DemoResult> {
   events.onChapter('Starting five nodes as separate processes on this machine');
   const cluster = await SpawnedCluster.start(resolveShape({ mode: 'ecc', ...CODE }), { signal });
-  // Every key has one writer, so that a write may be sent again.
+  // Every key has one writer, so writes can be retried.
   const options = { codec: bufferCodec, timeoutMs: TIMEOUT_MS, retryUnknownWrites: true };
   const client = new DcacheClient({ endpoints: cluster.endpoints, ...options });
   try {

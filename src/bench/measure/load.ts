@@ -62,7 +62,7 @@ export async function openLoop(
   { endsAtMs, signal }: Span,
   send: SendOne,
 ): Promise<void> {
-  // The clock has fractions: what is due at the very end, or a rounding error before it, is none of this run.
+  // A request that is due at the very end, or a rounding error before it, is not part of the run.
   const total = Math.ceil(((endsAtMs - startsAtMs) * perSecond) / 1000 - ROUNDING);
   const dueMs = (n: number): number => startsAtMs + (n * 1000) / perSecond;
   let sent = 0;

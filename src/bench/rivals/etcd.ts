@@ -123,7 +123,7 @@ export function openEtcdChannel(address: string): Client {
 
 async function findLeader(channels: readonly Client[]): Promise<Client | undefined> {
   for (const channel of channels) {
-    const status = await unary(channel, STATUS, Buffer.alloc(0)).catch(() => undefined); // not up yet
+    const status = await unary(channel, STATUS, Buffer.alloc(0)).catch(() => undefined); // It is not up yet.
     if (status !== undefined && leads(status)) return channel;
   }
   return undefined;

@@ -22,7 +22,7 @@ export async function startMemcached(signal: AbortSignal): Promise<Contender> {
   });
   const folder = makeTemporaryFolder('memcached');
   const [port = 0] = await freePorts(1);
-  // It refuses to run as root unless told whom to become, and has nothing to do with files.
+  // memcached refuses to run as root without `-u`. It uses no files.
   const user = process.getuid?.() === 0 ? ['-u', 'root'] : [];
   const size = ['-m', String(CAPACITY_MIB), '-I', ITEM_SIZE];
   const command = ['memcached', '-l', '127.0.0.1', '-p', String(port), '-U', '0', ...size, ...user];
@@ -57,7 +57,7 @@ export async function startMemcached(signal: AbortSignal): Promise<Contender> {
       const found = await Promise.all(keys.map((key) => client.get(key)));
       return found.filter(({ value }) => value !== null).length;
     },
-    // Items with their headers; what its slabs leave empty between them is not in it.
+    // This counts items with their headers, but not the unused space of slabs.
     heldBytes: async () => Number((await stats())['bytes'] ?? 0),
     close: stop,
   };

@@ -100,7 +100,7 @@ export class OwnConnections implements AcknowledgedSets {
   }
 
   async set(key: Buffer, value: Buffer): Promise<void> {
-    // Without a pipeline: two commands are fewer promises, and leave together all the same.
+    // Two plain commands need fewer promises than a pipeline, and are still sent together.
     const [, reached] = await this.withClient((client) =>
       Promise.all([client.set(key, value), client.wait(this.replicas, WAIT_TIMEOUT_MS)]),
     );

@@ -30,7 +30,7 @@ export async function startRedis(replicas: number, connections: number, signal: 
   const [primaryPort = 0] = ports;
   const open = (port: number, enableAutoPipelining = true): Redis => {
     const client = new Redis({ host: '127.0.0.1', port, enableAutoPipelining, maxRetriesPerRequest: null });
-    client.on('error', () => undefined); // requests reject
+    client.on('error', () => undefined); // Requests report errors by rejecting.
     return client;
   };
   const reader = open(primaryPort);
@@ -56,7 +56,7 @@ export async function startRedis(replicas: number, connections: number, signal: 
     await stop();
     throw error;
   }
-  // Not before: what connections take would be counted as empty.
+  // Connections are opened afterwards, so that their memory is not part of the empty baseline.
   const own =
     connections === 0
       ? undefined
@@ -147,7 +147,7 @@ export async function startRedisServers(
   };
   const safe = tls === undefined ? {} : { tls: { ca: readFileSync(tls.ca) } };
   const primary = new Redis({ host: '127.0.0.1', port: primaryPort, maxRetriesPerRequest: null, ...safe });
-  primary.on('error', () => undefined); // it connects again until the primary is up
+  primary.on('error', () => undefined); // The client reconnects until the primary is up.
   try {
     await untilReady('redis', signal, async () => {
       const replication = await primary.info('replication');

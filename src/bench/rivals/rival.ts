@@ -47,7 +47,7 @@ export async function untilReady<T>(
   const deadlineMs = performance.now() + START_TIMEOUT_MS;
   for (;;) {
     signal.throwIfAborted();
-    const value = await condition().catch(() => undefined); // not up yet
+    const value = await condition().catch(() => undefined); // It is not up yet.
     if (value !== undefined) return value;
     if (performance.now() > deadlineMs)
       throw new DcacheError('UNREACHABLE', `${what} does not respond ${START_TIMEOUT_MS / 1000} s after its start`);

@@ -74,7 +74,7 @@ export async function runningTarget(
     nodeIds: nodes.map(({ nodeId }) => nodeId),
     endpoints,
     credentials,
-    report: () => firstReport(endpoints, dialer).catch(() => undefined), // whoever measures sees that it does not answer
+    report: () => firstReport(endpoints, dialer).catch(() => undefined), // The sampler records a missing report.
     pids: localPids,
     execute: undefined,
     stop: () => Promise.resolve(),
@@ -90,7 +90,7 @@ async function firstReport(endpoints: readonly string[], dialer: Dialer): Promis
     try {
       return await fetchClusterReport(address, ASK_TIMEOUT_MS, dialer);
     } catch (error) {
-      if (!(error instanceof DcacheError)) throw error; // the next one may be up
+      if (!(error instanceof DcacheError)) throw error; // The next node may be up.
     }
   }
   throw new DcacheError(

@@ -28,7 +28,7 @@ export function keyChooser(distribution: Distribution, loaded: number): KeyChoos
     case 'uniform':
       return { next: (keys, prng) => prng.below(keys) };
     case 'zipfian': {
-      // Over the keys that were loaded: with a growing number the hash would move the popular ones about.
+      // The range is that of the loaded keys, because a growing range would move the hot keys.
       const ranks = new ZipfianRanks();
       return { next: (_, prng) => scramble(ranks.next(loaded, unitInterval(prng)), loaded) };
     }
@@ -72,7 +72,7 @@ export class ZipfianRanks {
    * @returns A rank in 0..items-1.
    */
   next(items: number, u: number): number {
-    assert(items >= this.items && items >= 1, 'items do not become fewer');
+    assert(items >= this.items && items >= 1, 'the number of items never decreases');
     while (this.items < items) this.zeta += 1 / (++this.items) ** this.theta;
     const { theta, zeta, zetaOf2, alpha } = this;
     const mass = u * zeta;

@@ -23,7 +23,7 @@ export default class Demo extends BaseCommand {
   async run(): Promise<DemoResult> {
     const { flags } = await this.parse(Demo);
     const values = inRange('values', flags.values, 1, MAX_VALUES);
-    // Loaded when needed: other commands do without.
+    // The import is lazy, so that other commands start faster.
     const { runDemo } = await import('../../bench/demo/demo.js');
     const { untilStopped } = await import('../../bench/run/stop-signals.js');
     const teller = new Teller((line) => this.advise(line), await progressMaker(!this.jsonEnabled()));

@@ -100,7 +100,7 @@ async function answers(report: Promise<unknown>): Promise<boolean> {
     await report;
     return true;
   } catch (error) {
-    // A node that wants TLS, or a user, is there, too.
+    // A node that requires TLS or a password is running too.
     if (error instanceof DcacheError) return error instanceof UnsafeAddress || error.code === 'NOT_AUTHENTICATED';
     throw error;
   }

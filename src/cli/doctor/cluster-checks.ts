@@ -38,7 +38,7 @@ export async function checkCluster(
 ): Promise<Finding[]> {
   const found = await Promise.all(endpoints.map((address) => checkEndpoint(address, probe)));
   const first = endpoints.find((_, i) => found[i]?.state === 'ok');
-  // They are there, and want to know more of whoever asks.
+  // These nodes are running, but require TLS or credentials.
   const guarded = found.filter(({ fix }) => fix === TLS_FLAGS || fix === LOGIN);
   if (first === undefined && guarded.length > 0) return guarded;
   if (first === undefined) return named ? found : [nothingRuns(endpoints)];

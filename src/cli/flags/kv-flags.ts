@@ -37,7 +37,7 @@ export function patternHint(prefix: string | undefined): string | undefined {
 export function ttlOf(flags: { readonly ttl?: string | undefined }): number | undefined {
   if (flags.ttl === undefined) return undefined;
   const isTyped = process.argv.some((word) => word.startsWith('--ttl'));
-  // One that was left over in a shell would make every key end, and nobody would see it.
+  // A variable left over in a shell would otherwise silently make every key expire.
   if (!isTyped && process.stderr.isTTY) process.stderr.write(`DCACHE_TTL is set: --ttl ${flags.ttl}\n`);
   return parseDuration('ttl', flags.ttl);
 }

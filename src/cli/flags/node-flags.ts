@@ -97,7 +97,7 @@ export function sharedNodeArguments(flags: Readonly<Record<string, unknown>>): s
  * for an unusable file.
  */
 export async function nodeOptions(flags: Readonly<Record<string, unknown>>): Promise<NodeOptions> {
-  // The parser of YAML is loaded by those who have a file.
+  // The YAML parser is loaded only if there is a file.
   const file =
     typeof flags.config === 'string' ? (await import('../../node/config-file.js')).readConfigFile(flags.config) : {};
   const given = SETTING_NAMES.map((name) => [name, optionOf(name, flags[flagOf(name)])] as const);

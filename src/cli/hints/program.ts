@@ -18,7 +18,7 @@ function ownFile(): string {
 export function programName(script = ownFile(), path = process.env.PATH ?? ''): string {
   if (!basename(script).startsWith(NAME) || !existsSync(script)) return NAME;
   const own = realpathSync(script);
-  // npx puts folders of packages before the PATH of the shell, which does not have them.
+  // npx prepends package directories that are not on the shell's PATH.
   const folders = path.split(delimiter).filter((folder) => folder !== '' && !/node_modules[/\\]\.bin$/.test(folder));
   const isThere = folders.some((folder) => {
     const file = join(folder, NAME);

@@ -48,6 +48,6 @@ function folderOf({ pid, nodeId, mode }: NodeReport): string | undefined {
     const folder = resolve(readlinkSync(`/proc/${pid}/cwd`), given ?? defaultDataFolder(mode, nodeId));
     return basename(folder) === nodeId ? folder : undefined;
   } catch {
-    return undefined; // the process has exited, or belongs to another user
+    return undefined; // The process has exited, or belongs to another user.
   }
 }

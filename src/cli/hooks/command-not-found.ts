@@ -3,7 +3,7 @@ import type { Hook } from '@oclif/core';
 import { noSuchCommand } from '../hints/command-suggestions.js';
 
 const hook: Hook<'command_not_found'> = ({ id, argv = [], config }) => {
-  // oclif hands over everything that was typed, since it cannot tell where the command ends.
+  // oclif passes all words, since it cannot know where the command name ends.
   const words = [...id.split(':'), ...argv].filter((word) => !word.startsWith('-'));
   throw noSuchCommand(words, config.commandIDs);
 };

@@ -52,7 +52,7 @@ export async function runLocalCluster(options: LocalClusterOptions): Promise<str
   const shape = resolveShape(options);
   await refuseSecond(options);
   const running: SupervisedNode[] = [];
-  // Before the first node runs: a signal that ended this process by itself would leave it behind.
+  // The handlers are installed first, because a signal that killed this process would orphan the nodes.
   const shutdown = new ClusterShutdown(say);
   let report: ClusterReport | undefined;
   try {
@@ -167,7 +167,7 @@ async function untilServing(running: readonly SupervisedNode[], options: LocalCl
       );
     }
     if (outcome !== undefined && isServing(outcome, running)) return outcome;
-    // Gigabytes take their time.
+    // Loading gigabytes is slow.
     if (outcome?.nodes.some(({ notServing }) => notServing === READS_VALUES) === true)
       deadline = performance.now() + START_TIMEOUT_MS;
     if (performance.now() > deadline) {
@@ -205,7 +205,7 @@ async function askFirst({ basePort, secretFile }: LocalClusterOptions): Promise<
   try {
     return await fetchClusterReport(defaultNode(1, basePort).clientListen, 1_000, dialer);
   } catch (error) {
-    if (error instanceof DcacheError) return undefined; // not up yet
+    if (error instanceof DcacheError) return undefined; // The node is not up yet.
     throw error;
   }
 }

@@ -79,7 +79,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, tell, wa
   const { node: before, report: seen } = await untilTolerable(nodeId, look, tell, check);
   if (before.supervised) {
     await restartNode(before.clientAddress, nodeId, ASK_TIMEOUT_MS, dialer).catch((error: unknown) => {
-      // It may have left before its answer did, which will be seen.
+      // The node may have exited before it replied, which the next check detects.
       if (asDcacheError(error).outcome !== 'unknown') throw error;
     });
     tell({ event: 'restarting', node: nodeId });
@@ -100,7 +100,7 @@ export async function restartOne(nodeId: string, { fetchReport, dialer, tell, wa
       tell({ event: 'left', node: nodeId, elapsedMs: elapsedMs() });
     }
     if (!isNewLife) continue;
-    // Others go on meanwhile: what they had when it came back is enough.
+    // The cluster keeps advancing, so the target is its index when the node returned.
     index ??= Math.max(...report.nodes.map(({ applied }) => applied));
     const { done, total } = rejoinProgress(report, node, index);
     if (done !== lastDone) tell({ event: 'returning', node: nodeId, done, total });

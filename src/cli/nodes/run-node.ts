@@ -29,7 +29,7 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
   const asked = new Promise<'to-restart' | 'stopped'>((resolve) => {
     onAsked = resolve;
   });
-  failed.catch(() => undefined); // it is awaited below; until then a rejection is not an orphan
+  failed.catch(() => undefined); // It is awaited below, and must not count as an unhandled rejection until then.
   const narrate = new Narrator(say);
   let running: Node | undefined;
   const warnOfUnwrittenValues = (): void => {
@@ -77,7 +77,7 @@ export async function runNode(options: NodeOptions, say: (line: string) => void)
       await closeLog();
     }
   } finally {
-    // Also of a node that could not start: the channel to its supervisor keeps a process alive that listens to it.
+    // The channel to the supervisor would keep the process alive, also after a failed start.
     stopSignal.forget();
     supervisor?.close();
   }
@@ -114,7 +114,7 @@ export class Narrator {
       this.waiting = [view, ecc];
       return;
     }
-    // Others are there, and do not speak with it: more of them would be no help.
+    // Other nodes are running but reject this one, so starting more would not help.
     if (this.obstacleNow !== undefined && view.up < view.needed) return;
     this.once(sentence(view, this.code, ecc));
   }

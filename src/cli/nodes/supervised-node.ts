@@ -165,11 +165,11 @@ export class SupervisedNode {
   private spawn(): ChildProcess {
     const log = this.logFile === '' ? 'inherit' : openSync(this.logFile, 'a');
     const child = spawn(process.execPath, [this.deps.program, 'node', 'start', ...this.launch.flags], {
-      // By the channel a node notices when this process is gone (run-node.ts).
+      // The IPC channel lets a node detect that this process has exited (run-node.ts).
       stdio: ['ignore', log, log, 'ipc', 'pipe'],
-      // Ctrl-C reaches the whole terminal group; the nodes are told to stop by this process, in its own time.
+      // Ctrl-C reaches the whole process group, but this process stops the nodes itself.
       detached: true,
-      // "1", and not "true": the program may have been replaced by one of an earlier release.
+      // Earlier releases accept only "1", and the program may have been replaced by one.
       env: { ...this.launch.environment, DCACHE_SUPERVISED: '1', [HEARTBEAT_FD_VARIABLE]: String(HEARTBEAT_FD) },
     });
     if (log !== 'inherit') closeSync(log);

@@ -5,9 +5,9 @@ let failure: NodeJS.ErrnoException | undefined;
 
 /** Installs the error handlers. Call it once, before anything is written. */
 export function watchOutput(): void {
-  // A node outlives whoever reads its log, and an error that nobody listens to would end it. There is no other place to say so.
+  // A node must outlive the reader of its log, and there is nowhere else to report this error.
   process.stderr.on('error', () => undefined);
-  // oclif listens as well, and throws where nobody can catch it.
+  // oclif's own listener throws an uncatchable error.
   process.stdout.removeAllListeners('error');
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     failure ??= error;
@@ -25,7 +25,7 @@ export function isStdoutClosed(): boolean {
 /** Resolves when stdout is flushed or its reader is gone. Rejects if it cannot be written. */
 export async function outputWritten(): Promise<void> {
   await new Promise((resolve) => process.stdout.write('', resolve));
-  // EIO: of a terminal, that it has been closed.
+  // EIO means that the terminal has been closed.
   const isGone = failure?.code === 'EPIPE' || (failure?.code === 'EIO' && process.stdout.isTTY);
   if (failure !== undefined && !isGone) throw cannotWrite('the output', failure);
 }

@@ -26,7 +26,7 @@ export async function startBars(): Promise<ProgressBars | undefined> {
     ...LEAVES_TERMINAL_ALONE,
     clearOnComplete: true,
     stopOnComplete: false,
-    // Ctrl-C is for whoever shows the bars.
+    // The caller handles Ctrl-C.
     gracefulExit: false,
   });
   const bars = new Map<string, SingleBar>();
@@ -43,7 +43,7 @@ export async function startBars(): Promise<ProgressBars | undefined> {
     },
     log: (line) => all.log(`${line}\n`),
     stop: () => {
-      // What is to be said above the bars goes out with the next drawing.
+      // Pending messages are printed with the next redraw.
       all.update();
       all.stop();
     },

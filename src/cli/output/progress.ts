@@ -26,7 +26,7 @@ export function progressLine(
   { name = '', note }: { readonly name?: string; readonly note: string },
 ): string {
   const words = `${Math.floor(progress * 100)}% | ${note}`;
-  // What fills the last column may wrap.
+  // Text in the last column may wrap.
   const room = maxWidth - 1;
   const length = BAR_LENGTHS.find((each) => joined(name, '='.repeat(each), words).length <= room) ?? 0;
   const done = Math.round(progress * length);

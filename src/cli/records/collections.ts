@@ -19,7 +19,7 @@ export function presentCollection(
   of: Collection = 'hash',
 ): Readonly<Record<string, unknown>> {
   const kind = KINDS_WITH_ELEMENTS.find((known) => known === of);
-  // As the store has it: its names, groups and pending entries come back as they were.
+  // The stored form preserves the stream's groups, consumers and pending entries.
   if (of === 'stream') return { streamBase64: inBase64(fields) };
   if (kind === undefined) return presentFields(fields);
   const elements = finished(elementsIn(kind, encodeFields(fields)));

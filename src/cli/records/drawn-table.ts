@@ -34,7 +34,7 @@ export async function* drawnRows(
     const isLine = isDrawnLine(text) && (line === header.line + 1 || !/^\s*[|│]/.test(text));
     if (line <= header.line || text.trim() === '' || isLine || COUNT.test(text.trim())) continue;
     const fields = drawnCells(text, header.isFramed);
-    // What psql cannot show in one line goes on in the next, beside an empty key.
+    // psql continues a multi-line value in a row with an empty key.
     if (last !== undefined && fields[header.keyColumn] === '' && fields.some((field) => field !== '')) {
       throw malformed(
         name,

@@ -48,14 +48,14 @@ const NAMES: ReadonlyMap<string, FieldName> = new Map([
 
 /** Returns the record field with this name, or undefined if there is none. */
 export function fieldOf(name: string): FieldName | undefined {
-  if (/^ttl[^a-z0-9]+s[^a-z0-9]*$/i.test(name.trim())) return 'ttlSeconds'; // "TTL (s)", ttl_s
+  if (/^ttl[^a-z0-9]+s[^a-z0-9]*$/i.test(name.trim())) return 'ttlSeconds'; // This matches "TTL (s)" and ttl_s.
   return NAMES.get(name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, ''));
 }
 
 /** Returns whether the name might denote a TTL. Ignoring such a field would make the key persistent. */
 export function isAboutTime(name: string): boolean {
   const letters = name.toLowerCase().replace(/[^\p{L}\p{N}]/gu, '');
-  // No English word has these letters without an e, i or y behind them: bottle, settling.
+  // English words with "ttl", such as bottle and settling, continue with e, i or y.
   return /ttl(?![eiy])|expir|lifetime|timetolive|maxage|timeout|valid(?:for|until|to)|^(?:p?exp?(?:at)?|px(?:at)?)$/.test(
     letters,
   );

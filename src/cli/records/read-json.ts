@@ -21,7 +21,7 @@ async function* objectsOfLines(name: string, pieces: AsyncIterable<string>): Asy
   let isFirst = true;
   for await (const { line, text } of linesOf(pieces)) {
     if (text.trim() === '') continue;
-    // Somebody may have cut the lines out of an array.
+    // The lines may have been copied from an array.
     const json = parseObject(text) ?? parseObject(text.replace(/,\s*$/, ''));
     if (json === undefined) {
       if (isFirst) refuseForeignText(name, text);
@@ -93,7 +93,7 @@ function parseObject(text: string): Json | undefined {
     const json: unknown = JSON.parse(text);
     return typeof json === 'object' && json !== null && !Array.isArray(json) ? { ...json } : undefined;
   } catch {
-    return undefined; // whoever asked knows the line
+    return undefined; // The caller reports the line.
   }
 }
 

@@ -142,7 +142,7 @@ async function withHeadText(pieces: AsyncGenerator<string, void, undefined>): Pr
     }
   } catch (error) {
     if (length === 0 || !(error instanceof Error)) throw error;
-    failure = error; // what stands before it is read first
+    failure = error; // The records before the error are delivered first.
   }
   async function* all(): AsyncGenerator<string, void, undefined> {
     yield* begun;

@@ -19,7 +19,7 @@ export async function* readSettings(
       begunLine = line;
     }
     begun += begun === '' ? text : text.trimStart();
-    // A backslash at the end of a line of .properties has it go on in the next one; two of them are one that is meant.
+    // In a .properties file, an odd number of trailing backslashes continues the line.
     if (format === 'properties' && (/\\+$/.exec(text)?.[0].length ?? 0) % 2 === 1) {
       begun = begun.slice(0, -1);
       continue;

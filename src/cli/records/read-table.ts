@@ -65,7 +65,7 @@ function cellsOf({ fields }: Row, { columns, names }: Header): Cells {
   const cells: Cells = {};
   for (const [i, column] of columns.entries()) if (column !== undefined) cells[column] = fields[i] ?? '';
   for (const name of ['key', 'value'] as const) {
-    // In a table that has both, one of them is empty in each row.
+    // In a table with both columns, one of them is empty in each row.
     if (cells[name] === undefined || cells[`${name}Base64`] === undefined) continue;
     if (cells[`${name}Base64`] === '') delete cells[`${name}Base64`];
     else if (cells[name] === '') delete cells[name];

@@ -48,10 +48,11 @@ export async function* readYaml(
 /** Parses one part of the YAML text. Throws RecordProblem. */
 function parsed(text: string, lineCounter: LineCounter): Document.Parsed {
   try {
-    // "failsafe" knows no numbers, which 1.10 or 007 would not survive.
+    // The failsafe schema has no numbers, so 1.10 and 007 keep their text.
     return parseDocument(text, { lineCounter, logLevel: 'error', schema: 'failsafe', uniqueKeys: false });
   } catch (error) {
-    if (error instanceof RangeError) throw new RecordProblem('lists and objects are nested too deeply'); // for the stack
+    // The parser has overflowed the stack.
+    if (error instanceof RangeError) throw new RecordProblem('lists and objects are nested too deeply');
     throw error;
   }
 }

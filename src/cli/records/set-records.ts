@@ -39,7 +39,7 @@ export async function setRecords(
   } catch (error) {
     const failure = asDcacheError(error);
     const message = [failure.message, ...otherPartialKeys(failure)].join('; ');
-    // In brackets, since many messages end with a command to be copied.
+    // The count is in parentheses, because many messages end with a command to copy.
     throw new DcacheError(failure.code, `${message} (${keysWere(done)} set)`, { cause: error });
   } finally {
     stopHandling();

@@ -90,7 +90,7 @@ export interface Line {
 export async function* linesOf(pieces: AsyncIterable<string>): AsyncGenerator<Line, void, undefined> {
   let line = 0;
   let begun: string[] = [];
-  // A \r at the end of a piece ends a line; a \n at the beginning of the next one belongs to it.
+  // A CRLF may be split between two chunks.
   let afterReturn = false;
   for await (const piece of pieces) {
     if (piece === '') continue;

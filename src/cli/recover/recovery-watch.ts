@@ -133,7 +133,8 @@ export class RecoveryWatch {
       this.downSinceMs.set(nodeId, Number.POSITIVE_INFINITY);
       return events;
     }
-    // At the first look what is down is down. Later a node may just not answer for a moment, most of all when it starts.
+    // A node that is down at the first poll counts as down. Later it may be only briefly unresponsive, as when it
+    // starts.
     const since = this.downSinceMs.get(nodeId) ?? Number.NEGATIVE_INFINITY;
     this.downSinceMs.set(nodeId, Math.min(since, nowMs));
     const row = report.nodes.find((other) => other.nodeId === nodeId);

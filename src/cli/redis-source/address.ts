@@ -50,7 +50,7 @@ export function parseRedisAddress(text: string, otherPassword = ''): RedisAddres
     );
   }
   const url = parse(text);
-  // What follows the host may be the end of a password with a / in it.
+  // The text after the host may be the rest of a password that contains a slash.
   const database = /^\/?(\d*)$/.exec(url?.pathname ?? '?')?.[1];
   if (url === undefined || url.hostname === '' || database === undefined || url.search !== '' || url.hash !== '') {
     throw invalid(

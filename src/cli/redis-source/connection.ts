@@ -45,7 +45,7 @@ export class RedisConnection {
       connectTimeout: timeoutMs,
       socketTimeout: Math.max(timeoutMs, options.silenceMs ?? 0),
       lazyConnect: true,
-      // Logging in and what may go wrong with it is up to us: ioredis would write to the terminal, or go on with another database.
+      // This module handles the login, because ioredis would print errors or continue with another database.
       enableReadyCheck: false,
       disableClientInfo: true,
       retryStrategy: null,
@@ -110,7 +110,7 @@ export class RedisConnection {
   private async logIn(credentials: readonly string[]): Promise<void> {
     const [reply] = await this.ask([['auth', ...credentials]]);
     if (reply instanceof Error && !NEEDS_NO_PASSWORD.test(reply.message)) {
-      // Without the error itself, which has the password among its fields.
+      // The original error is dropped, because its fields contain the password.
       throw replyProblem(this.name, new Error(reply.message));
     }
   }

@@ -55,7 +55,7 @@ export async function* readStrings(
     const collections: OneCollection[] = [];
     const first = (key: Buffer): Question => ['getrangeBuffer', key, 0, FIRST_BYTES - 1];
     const begun = await readValues(connection, keys, leftOut, collections, first);
-    // No bytes: the value is empty, or the key has just ended.
+    // An empty reply means an empty value or a key that has just expired.
     const isWhole = ({ value }: RedisString): boolean => value.length > 0 && value.length < FIRST_BYTES;
     yield { strings: begun.filter(isWhole), looked };
     const others = begun.filter((string) => !isWhole(string)).map(({ key }) => key);
@@ -111,7 +111,7 @@ async function readValues(
   ask: (key: Buffer) => Question,
 ): Promise<readonly RedisString[]> {
   const askedAtMs = performance.now();
-  // The time first: a key that is set anew between the two may end too early, never live for ever.
+  // The TTL is read first, so a key that is overwritten in between may expire early, but never becomes permanent.
   const replies = await connection.ask(keys.flatMap((key): Question[] => [['pttl', key], ask(key)]));
   const strings: RedisString[] = [];
   const ofOtherTypes: Buffer[] = [];
@@ -142,7 +142,7 @@ async function stringGroupsOf(
   let groupBytes = Infinity;
   for (const [i, key] of keys.entries()) {
     const size = sizes[i];
-    // What is no string any more is found out when it is read.
+    // A key that is no longer a string is detected when it is read.
     const bytes = typeof size === 'number' ? size : 0;
     const problem = problemOf(key, bytes);
     if (problem !== undefined) {
@@ -171,7 +171,7 @@ async function sortTypes(
     if (type instanceof Error) throw replyProblem(connection.name, type);
     const of = COLLECTIONS.find((known) => known === type);
     if (of !== undefined) collections.push({ key, of });
-    // Else it has ended, or is a string by now.
+    // Otherwise the key has expired, or has become a string.
     else if (type !== 'none' && type !== 'string') leftOut.addType(String(type));
   }
 }

@@ -112,7 +112,7 @@ function recordsOf(strings: readonly RedisString[]): readonly KvRecord[] {
 async function* readAhead<T>(items: AsyncGenerator<T, void, undefined>): AsyncGenerator<T, void, undefined> {
   const begin = (): Promise<IteratorResult<T, void>> => {
     const next = items.next();
-    next.catch(() => undefined); // told when it is waited for, if it still is
+    next.catch(() => undefined); // A failure is thrown where the promise is awaited.
     return next;
   };
   let next = begin();

@@ -44,7 +44,7 @@ export class Topology {
         return await this.shardsAt(connection, seed);
       } catch (error) {
         failure ??= asDcacheError(error);
-        // It is asked last the next time.
+        // A failed seed is tried last next time.
         this.seeds.delete(name);
         this.seeds.set(name, seed);
       } finally {

@@ -82,7 +82,7 @@ export class Copies {
 
   add({ name, text, isAscii, version, endMs, lease, tag }: CopyFacts): void {
     const hash = hashOf(name);
-    // What a hit reads lies together.
+    // The fields that a hit reads are adjacent in memory.
     const copy: Copy = {
       hash,
       name,
@@ -128,7 +128,7 @@ export class Copies {
     if (newer === undefined) this.newest = older;
     else newer.older = older;
     if (this.hand === copy) this.hand = newer;
-    // Else one that the collector has not come to yet keeps all later ones alive.
+    // A copy that has not been collected yet would otherwise keep all later ones alive.
     copy.older = copy.newer = copy.nextInBucket = undefined;
     copy.lease.byTag.delete(copy.tag);
     this.heldCount--;

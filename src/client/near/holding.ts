@@ -80,7 +80,7 @@ export class Holding {
       return asked && this.onAnswer(asked, message.answer);
     }
     const asked = this.first;
-    if (asked === undefined) return; // it is closed
+    if (asked === undefined) return; // The link is closed.
     this.first = asked.next;
     asked.next = undefined;
     switch (message.type) {
@@ -161,7 +161,7 @@ export class Holding {
     if (lease === undefined) return;
     if (tag !== ALL_KEYS) return this.copies.remove(lease.byTag.get(tag));
     for (const copy of lease.byTag.values()) this.copies.remove(copy);
-    // The node has forgotten the end as well.
+    // The node has dropped its lease as well.
     lease.untilMs = -Infinity;
   }
 }

@@ -186,7 +186,7 @@ export class NearCache {
  */
 export function nameOf(key: Key): string {
   if (typeof key === 'string') return key;
-  // From JavaScript anything may come: it is not found, and refused with its request.
+  // JavaScript callers may pass any type. Such a key misses, and its request is rejected.
   if (!(key instanceof Uint8Array)) return EVERY_NAME;
   const bytes = Buffer.from(key.buffer, key.byteOffset, key.length);
   return isUtf8(bytes) ? bytes.toString() : `\ud800${bytes.toString('latin1')}`;

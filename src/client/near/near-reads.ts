@@ -114,7 +114,7 @@ export class NearReads<V> {
         if (followers.length > 0) this.answer(followers, name, ask);
       };
       const forgetSignal = signal && onAbort(signal, () => onFound());
-      // Half of a short time is left for the usual way.
+      // Half of a short timeout is reserved for the fallback to a normal read.
       const timer = timeoutMs < 2 * LONGEST_NEAR_MS ? setTimeout(() => onFound(), timeoutMs / 2) : undefined;
       if (signal?.aborted === true || !this.cache.fetch(name, key, onFound)) onFound();
     });

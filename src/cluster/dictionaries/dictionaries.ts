@@ -84,7 +84,7 @@ export function planDictionaryDrop(
     ({ holders, inSync, joining }) => inSync.length === holders.length && joining.length === 0,
   );
   if (!isWhole || groups.length === 0) return undefined;
-  // A node that has begun anew leads nothing and says so, while others are about to lead what it led.
+  // A restarted node reports no partitions, while others are about to take over its former ones.
   const isClear = (member: GroupMember): boolean => {
     const heartbeat = observed.nodes.get(member.nodeId)?.heartbeat;
     return (

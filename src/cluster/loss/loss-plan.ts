@@ -130,7 +130,7 @@ function previewLoss(group: Group, k: number, trouble: UnavailableGroup, observe
   const stays = (nodeId: NodeId): boolean => survivors.some((member) => member.nodeId === nodeId);
   const keepsIndexes = group.holders.slice(k).some(stays);
   const dataHolders = group.holders.slice(0, k);
-  // Of what is damaged it is not known here whose it is.
+  // The owner of the damaged shards is unknown here.
   const isDamaged = survivors.length === group.inSync.length;
   const fates = dataHolders.map((holder) => {
     if (isDamaged) return 'decoded';

@@ -83,7 +83,8 @@ export function mayGoOnFromDisks(group: Group, k: number, observed: Observations
 
 function dueSuccessions(map: ClusterMap, group: Group, observed: Observations): readonly Succession[] {
   const isEnough = canDoWithoutFormer(group, map.k, observed);
-  // A departed node that the group can do without learns instead: that takes no partition from a primary in mid-request.
+  // A departed node that the group does not need resyncs instead, so that no primary loses its partition in
+  // mid-request.
   const successions = successionsOf([...group.inSync, ...(isEnough ? [] : departedMembers(group))], group, observed);
   if (successions.length === 0) return [];
   const leasesRun = successions.some(({ member }) => !leaseIsOver(observed, group, member));

@@ -236,7 +236,7 @@ function promote(group: Group, command: CommandOf<'promote'>, k: number): Group 
   const { nodeId, incarnation, takes } = learner;
   const replaced = takes === undefined ? undefined : group.holders[takes];
   return reconfigure(withFormer(group, formerWithout(group, replaced ?? nodeId)), k, {
-    // I18: with a newcomer the old holder leaves, in the same step.
+    // I18: the old holder leaves in the same step in which the newcomer arrives.
     holders: takes === undefined ? group.holders : group.holders.with(takes, nodeId),
     inSync: [...group.inSync, { nodeId, incarnation }],
     joining: group.joining.filter((other) => other !== learner),
@@ -374,7 +374,7 @@ function acceptLoss(group: Group, command: CommandOf<'accept-loss'>, k: number):
   if (namesANodeTwice) return group;
   const namesAStranger = !survivors.every((member) => group.inSync.some((other) => sameMember(other, member)));
   if (namesAStranger) return group;
-  // With everybody staying, what is lost are shards, not members.
+  // If all members stay, only shards are lost.
   const isNoLoss = survivors.length >= neededMembers(group, k) && survivors.length < group.inSync.length;
   if (isNoLoss) return group;
   const restored = restoredBy(group, command, k);
@@ -494,32 +494,35 @@ function assertGroup(group: Group, k: number): void {
   assert(new Set(nodes).size === nodes.length, 'a node is listed once, in sync or joining');
   assert(
     inSync.every(({ nodeId }) => holders.includes(nodeId)),
-    'who is in sync is a holder',
+    'an in-sync member is a holder',
   );
   assert(
     joining.every(({ nodeId }) => shardPositionOf(group, nodeId) >= 0),
-    'who joins has a place, or takes one',
+    'a joining member has or takes a position',
   );
   const moves = joining.filter(({ takes }) => takes !== undefined);
   assert(
     moves.every(({ nodeId }) => !holders.includes(nodeId)),
-    'a newcomer has no other place in the group',
+    'a newcomer has no other position in the group',
   );
   assert(
     moves.length === 0 || (joining.length === 1 && inSync.length === holders.length),
-    'a place moves while all are in sync and nobody else learns',
+    'a position moves only while all members are in sync and there is no other learner',
   );
   const former = (group.former ?? []).map(({ nodeId }) => nodeId);
   assert(
     !repeats(former) && former.every((nodeId) => holders.includes(nodeId) && !isNamed(joining, nodeId)),
-    'each former member belongs to a different holder, which does not learn',
+    'each former member belongs to a different holder, which is not a learner',
   );
-  assert(acting.length === k, 'somebody or nobody acts at every data position');
-  assert(group.logStarts.length === k, 'the log of every partition begins somewhere');
-  assert(Math.max(...group.logStarts) < group.versionFloor, 'logs have indexes to use');
+  assert(acting.length === k, 'every data position has an entry for its acting primary');
+  assert(group.logStarts.length === k, 'every partition has a log start');
+  assert(Math.max(...group.logStarts) < group.versionFloor, 'log indexes are not exhausted');
   acting.forEach((nodeId, position) => {
     if (nodeId === null) return;
-    assert(inSyncMember(group, holders[position]) === undefined, 'nobody acts for a holder in sync');
-    assert(inSyncMember(group, nodeId) !== undefined && holders.indexOf(nodeId) >= k, 'an in-sync parity holder acts');
+    assert(inSyncMember(group, holders[position]) === undefined, 'an in-sync holder has no acting primary');
+    assert(
+      inSyncMember(group, nodeId) !== undefined && holders.indexOf(nodeId) >= k,
+      'an acting primary is an in-sync parity holder',
+    );
   });
 }

@@ -202,7 +202,7 @@ function readActing(reader: ByteReader, holders: readonly NodeId[]): NodeId | nu
   const number = reader.varint();
   if (number === 0) return null;
   const nodeId = holders[number - 1];
-  if (nodeId === undefined) throw new MalformedBytes('nobody is at the position of the acting node');
+  if (nodeId === undefined) throw new MalformedBytes('the position of the acting primary has no member');
   return nodeId;
 }
 

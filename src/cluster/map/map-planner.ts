@@ -177,7 +177,7 @@ function mayMoreCome(observed: Observations): boolean {
     return isAlive(observed, nodeId) && (nodes.get(nodeId)?.heartbeat.mostPlaces ?? 0) > 0;
   };
   if (members.every(hasCome) && !lacksWorkers(observed.workers)) return false;
-  // How many groups there are is for life: nobody is passed over whose main thread has only not come to say anything.
+  // The number of groups is permanent, so the planner waits for nodes whose main thread has not reported yet.
   const isAboutToSpeak = [...nodes].some(
     ([nodeId, { heartbeat }]) => isAlive(observed, nodeId) && heartbeat.freeBytes === 0 && heartbeat.mostPlaces === 0,
   );
@@ -187,7 +187,7 @@ function mayMoreCome(observed: Observations): boolean {
 }
 
 function planColdStart({ groups, k }: ClusterMap, observed: Observations): MapCommand | undefined {
-  // Mostly the first has somebody whose process goes on.
+  // The first group usually has a member that has not restarted.
   if (groups[0]?.inSync.some((member) => !isSucceededBy(observed, member)) === true) return undefined;
   const holders = new Set(groups.flatMap((group) => group.holders));
   const members = livingMembers(observed, sortedNodeIds([...holders]));
@@ -231,7 +231,7 @@ function planGroupChange(
  */
 function planRemoval({ k }: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
   const remain = group.inSync.filter((member) => remains(observed, member));
-  // With fewer than k alive nothing can be served anyway: all stay, so that those who come back need not learn.
+  // With fewer than k members alive nothing can be served. All stay, so that returning ones need no resync.
   const isSpare = (member: GroupMember): boolean =>
     remain.filter((other) => hasOutlived(observed, other, member)).length >= k;
   const gone = group.inSync.filter(
@@ -257,7 +257,7 @@ function planAnswer(map: ClusterMap, group: Group, observed: Observations): MapC
   const isTroubled = troubled !== undefined && sameMember(troubled, waiting);
   const leaves = isTroubled || leavingMembers(map, group, observed).some((member) => sameMember(member, waiting));
   if (leaves && mayLeave(observed, group, map.k, waiting)) return planDeparture(group, observed, waiting);
-  // A new epoch would void its letting go while another acting primary has yet to let go for the same resume.
+  // A new epoch would void its release while another acting primary has yet to release for the same resume.
   const isDisplaced = primariesToDisplace(map, group, observed).some((member) => sameMember(member, waiting));
   if (isTroubled || isDisplaced) return undefined;
   return planPromotion(map, group, observed) ?? { type: 'renew', group: id, epoch };
@@ -312,7 +312,7 @@ function planPromotion({ k }: ClusterMap, group: Group, observed: Observations):
 }
 
 function planStop(map: ClusterMap, group: Group, observed: Observations): MapCommand | undefined {
-  // One that has been succeeded by a newer life is replaced by that one's joining.
+  // A learner that has restarted is replaced when its new incarnation joins.
   const gone = group.joining.find(
     (learner) =>
       isToStayOut(map, observed, learner) ||
@@ -384,7 +384,7 @@ function planJoin(map: ClusterMap, group: Group, observed: Observations): MapCom
     const orphans = orphansFor(group, k, member, observed);
     const hasSameOrphans = orphans.join() === (earlier?.orphans ?? []).join();
     if (earlier?.incarnation === incarnation && hasSameOrphans && !isBroken(observed, group, earlier)) return undefined;
-    // It was given up for this link: not again before the primary has stopped waiting for it.
+    // A learner that was dropped for a broken link does not rejoin until the primary has stopped waiting for it.
     if (earlier === undefined && hasBrokenLink(group, k, observed, nodeId)) return undefined;
     const replaces = earlier?.joinIndex ?? 0;
     return {

@@ -174,7 +174,8 @@ export class NodeObserver {
     if (isOver) return undefined;
     const isProven = heartbeat.answeredIn === this.term;
     if (known?.incarnation !== incarnation && !isProven && !this.isExpected(heartbeat)) {
-      // It may have been under way since before its node was started again: nothing is concluded before it has heard this answer.
+      // The heartbeat may predate a restart of its node, so nothing is concluded until the node has received this
+      // reply.
       const { sequence } = heartbeat;
       const { lastLogIndex: mapIndex } = context;
       const nothing = { leaseMs: 0, exceptGroups: [], letGo: [], troubles: [], handOver: [], leaveRefused: false };
@@ -400,7 +401,7 @@ export class MoveAttempts {
       if (old === undefined || old === group) continue;
       for (const { nodeId, takes, joinIndex } of old.joining) {
         if (takes === undefined || group.joining.some((learner) => learner.joinIndex === joinIndex)) continue;
-        // By I17 the first that goes missing ends a move, whoever it goes to.
+        // By I17, the first missing member ends a move, whatever its target.
         const isWhole = group.inSync.length === group.holders.length;
         if (isWhole) this.onEnd(nodeId, hasPlace(group, nodeId), nowMs);
       }

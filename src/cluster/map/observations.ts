@@ -154,7 +154,7 @@ export function remains(observed: Observations, member: GroupMember): boolean {
  * their journals still count.
  */
 export function hasOutlived(observed: Observations, member: GroupMember, gone: GroupMember): boolean {
-  // A new leader counts the silence of a node that it has not heard from its own election, which says nothing here.
+  // A new leader counts a node's silence from its own election, which proves nothing here.
   if (!observed.nodes.has(member.nodeId)) return false;
   const { heartbeatTimeoutMs } = observed.timings;
   const goneMs = Math.max(silentMs(observed, gone.nodeId), heartbeatTimeoutMs);

@@ -229,6 +229,6 @@ function readOptionalPersist(reader: ByteReader): Pick<Members, 'persist'> {
 
 function readPersist(reader: ByteReader): Persist {
   const persist = PERSISTS[reader.uint8()];
-  if (persist === undefined) throw new MalformedBytes('an unknown way to persist');
+  if (persist === undefined) throw new MalformedBytes('an unknown persistence setting');
   return persist;
 }

@@ -138,7 +138,7 @@ export function withMovesMade(
     mayGet: (nodeId, places) => hasSpace(observed, nodeId, places) && mayTakeShards(observed, nodeId),
     weightOf: ALL_ALIKE,
   };
-  // As many as there are places are more than enough; what is left would move later.
+  // One move per position is more than enough, and any others follow in a later plan.
   for (let left = groups.flat().length; left > 0; left--) {
     const best = bestMove({ k, groups: placed }, observed, who);
     if (best === undefined) break;
@@ -190,7 +190,7 @@ export function planEmptying(map: ClusterMap, observed: Observations, nodeId: No
   if (!featuresOf(observed.clusterVersion).placementByCapacity || !isAlive(observed, nodeId)) return undefined;
   const groups = map.groups.filter(({ holders }) => holders.includes(nodeId));
   const others = observed.members.filter((other) => other !== nodeId && mayTakeShards(observed, other));
-  // Who takes another place there just now may not take this one yet, and is no reason to refuse.
+  // A node that is taking another position in the group cannot take this one yet, which is no reason to refuse.
   const mayMove = groups.length > 0 && groups.every(({ holders }) => others.some((other) => !holders.includes(other)));
   if (!mayMove) return undefined;
   const held = shardPositionsHeld(map.groups);
@@ -219,7 +219,7 @@ function bestOf<G extends Placed>(
       const taker = holders === 0 ? ofZone[0] : ofZone.find(({ nodeId }) => shardPositionOf(group, nodeId) < 0);
       for (let position = first; position < end && taker !== undefined; position++) {
         const giver = from[position] ?? NOBODY;
-        // By so much the sum of the squares of holders by zone falls, halved.
+        // This is half the decrease in the sum of the squared numbers of holders per zone.
         const evener = zone === giver.zone ? 0 : (others[position] ?? 0) - holders;
         const apart = machine === giver.machine ? 0 : (siblings[position] ?? 0) - onMachine;
         const weight = weightOf(group.id, position);

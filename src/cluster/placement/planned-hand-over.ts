@@ -151,12 +151,12 @@ export function nextReturns(map: ClusterMap, observed: Observations): readonly N
 }
 
 function nextToLeave(map: ClusterMap, observed: Observations, member: GroupMember): readonly Group[] {
-  // While the leader is new, no primary may leave (I4 d): to let go would only mean to serve nobody.
+  // No primary may leave while the leader is new (I4 d), so releasing a partition would only make it unavailable.
   if (isQuiet(observed) || !isLeaving(observed, member)) return [];
   const left = map.groups.filter((group) =>
     leavingMembers(map, group, observed).some((other) => sameMember(other, member)),
   );
-  // Where it is a backup it leaves first: clients should not have to wait for that as well.
+  // The node first leaves the groups in which it is a replica, so that clients do not wait for that too.
   const isStillBackup = left.some((group) => primaryRoles(group, map.k, member) === 0);
   return isStillBackup ? [] : left.slice(0, maxConcurrentGroups(map));
 }

@@ -48,7 +48,7 @@ export function groupsByNode({ groups }: ClusterMap): ReadonlyMap<NodeId, readon
  */
 export function isFree({ inSync, joining }: Group, holder: NodeId, observed: Observations): boolean {
   const { members } = observed;
-  // Nobody leads without being a member: an empty list is one that is not known yet.
+  // A leader is always a member, so an empty list is one that is not known yet.
   if (members.length === 0 || (members.includes(holder) && !isGivenUp(observed, holder))) return false;
   return ![...inSync, ...joining].some(({ nodeId }) => nodeId === holder);
 }

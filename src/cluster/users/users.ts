@@ -174,7 +174,7 @@ function checkSize({ name, prefixes, channels = [], passwords }: User): void {
 }
 
 function checked(users: Users, command: UserCommand): UserCommand {
-  // Where the command is without effect.
+  // Only a command without effect needs an explanation.
   if (applyUserCommand(users, command) !== users) return command;
   throw invalid(
     users.length === 0

@@ -65,7 +65,7 @@ export async function claimFolder(folder: string): Promise<() => void> {
     writeFileSync(own.path, '', { flag: 'wx', mode: 0o600 });
     const rival = await rivalOf(own, folder);
     if (rival !== undefined) throw inUse(folder, rival);
-    // Fails if the folder has been removed meanwhile: it may be another's by now.
+    // This fails if the directory has been removed, after which another process may own it.
     writeFileSync(own.path, HOLDS, { flag: 'r+' });
     for (const claim of claimsOf(folder)) if (!isAlive(claim)) rmSync(claim.path, { force: true });
     return release;
@@ -123,12 +123,12 @@ function isAlive({ task, started, nonce }: Claim): boolean {
   try {
     process.kill(task, 0);
   } catch (error) {
-    // Somebody else's is alive all the same, but perhaps not the one that put the claim.
+    // EPERM means that the process exists and belongs to another user, but it may not be the one that made the claim.
     if (!isRecord(error) || error['code'] !== 'EPERM') return false;
   }
-  if (now.state === 'Z' || now.state === 'X') return false; // dead, and only waits for its parent to notice
+  if (now.state === 'Z' || now.state === 'X') return false; // A zombie holds no lock.
   const own = statOf('thread-self');
-  // Given back by this very thread, though its file could not be removed.
+  // This thread has released the claim, but could not remove its file.
   if (task === (own.task ?? process.pid) && started === own.started) return false;
   return now.started === '' || started === '' || now.started === started;
 }
@@ -147,7 +147,7 @@ function statOf(task: number | 'thread-self'): TaskStat {
   const [state = '', ...rest] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const ticks = rest[18];
   const boot = readOrEmpty('/proc/sys/kernel/random/boot_id').trim().replaceAll('-', '');
-  // Half of it would look like another thread, and a live owner like a dead one.
+  // A partial identity would make a live owner look dead.
   if (ticks === undefined || boot === '') return { task: undefined, state, started: '' };
   return { task: parseInt(stat, 10), state, started: `${boot}t${ticks}` };
 }
@@ -156,6 +156,6 @@ function readOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // not Linux, or it is gone
+    return ''; // This is not Linux, or the process has exited.
   }
 }

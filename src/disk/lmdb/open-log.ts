@@ -101,7 +101,7 @@ function takeUp(
   { folder, maxTailBytes }: OpenLogOptions,
   round: JournalRound,
 ): StoredLog {
-  readFormat(database, folder); // before anything else is believed
+  readFormat(database, folder); // The format is checked before anything else is read.
   readJournal(database, journal, folder);
   database.putSync(KEYS.journal, encodeRound(round));
   return readLog(database, folder, maxTailBytes);

@@ -86,7 +86,7 @@ export function readLog(database: LogDatabase, folder: string, maxTailBytes: num
   for (const { key, value } of database.getRange({ start: KEYS.entriesStart, end: KEYS.entriesEnd })) {
     const index = indexOfEntryKey(key);
     firstStored ??= index;
-    if (index <= base.index) continue; // compacted, and not removed yet
+    if (index <= base.index) continue; // The entry is compacted, but not removed yet.
     const entry = readEntry(key, value, index);
     if (index !== last.index + 1) {
       throw dataCorrupt(folder, `the log jumps from entry ${last.index} to entry ${index}`);

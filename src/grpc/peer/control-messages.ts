@@ -142,7 +142,7 @@ function readUnavailableGroup(trouble: wire.GroupTrouble): UnavailableGroup {
 }
 
 function readDeclaration({ learner, ...declaration }: wire.Declaration): Declaration {
-  if (learner === undefined) throw new MalformedBytes('a declaration of nobody');
+  if (learner === undefined) throw new MalformedBytes('a declaration without members');
   return { ...declaration, learner: readMember(learner) };
 }
 

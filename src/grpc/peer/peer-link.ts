@@ -156,7 +156,7 @@ export class PeerLink {
       return lanes;
     }
     for (const link of links) link.close();
-    // Mostly the peer has gone away meanwhile. So it takes several times in a row, and a node that was slow once is not left with streams.
+    // The peer has usually just gone down, so only repeated failures cause the fallback to gRPC streams.
     if (++this.linksNotMade < TRIES_FOR_LINKS) throw new DcacheError('UNREACHABLE', `no link to ${controlAddress}`);
     return undefined;
   }
@@ -175,7 +175,7 @@ export class PeerLink {
     this.hangUp();
     const { code, message } =
       error instanceof DcacheError ? error : asDcacheError(fromGrpcError(error, this.peer.nodeId));
-    // One that starts or stops may end a connection as well, but not again and again.
+    // A peer that starts or stops may close one connection too, but not repeatedly.
     const isUnsafe = error instanceof UnsafeAddress && this.reconnector.isAtLongest;
     const refused = !BROKEN_CODES.has(code) || isUnsafe;
     if (refused && message !== this.refusal) {
@@ -217,7 +217,7 @@ class StreamLane implements Lane {
     this.stream = openMessageStream(client, (error: Error | null) => {
       onBroken(error ?? new DcacheError('UNREACHABLE', 'the peer closed the stream'));
     });
-    this.stream.on('error', () => undefined); // the callback above is told as well
+    this.stream.on('error', () => undefined); // The callback above gets the error too.
     this.stream.write({ ...EMPTY_BATCH, speaker: speaker() });
   }
 

@@ -31,7 +31,7 @@ export function readNodeIdentity(wire: WireSpeaker | undefined): NodeIdentity {
   ]) {
     if (text.length > MAX_TEXT) throw malformed('an address or id is too long');
   }
-  // Release 0.1.0 does not say them.
+  // Release 0.1.0 omits the versions.
   const newestVersion = wire.newestVersion || FIRST_CLUSTER_VERSION;
   const clusterVersion = wire.clusterVersion || FIRST_CLUSTER_VERSION;
   return { ...wire, nodeId, mode, newestVersion, clusterVersion };

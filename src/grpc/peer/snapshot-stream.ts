@@ -39,11 +39,11 @@ export async function streamSnapshot(
     await Promise.race([answered, writeAll(stream, first, pieces, ended.signal)]);
     await answered;
   } catch (error) {
-    // A stream that is over drains no more: whoever waits for that would keep the file open for ever.
+    // A closed stream never drains, and a writer that waited for it would keep the file open.
     ended.abort();
-    // Not from within HTTP/2's own handling of what it has read, which may be where this was told (peer-link.ts).
+    // The call must not be cancelled from within an HTTP/2 read callback (peer-link.ts).
     setImmediate(() => stream?.cancel());
-    answered.catch(() => undefined); // the cancelled call's own end is of no interest
+    answered.catch(() => undefined); // The error of the cancelled call is expected.
     throw error;
   }
 }

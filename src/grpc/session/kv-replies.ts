@@ -102,7 +102,7 @@ export function readReply(wire: WireReply | undefined): WholeReply {
     }
     case 'inspect': {
       const { found, version, valueBytes, expires, ttlMs, endsAtMs, fieldCount } = wire.value;
-      // Release 0.1.0 tells only the time left.
+      // Release 0.1.0 sends only the remaining TTL.
       const times = { ttlMs: expires ? ttlMs : null, expiresAtMs: expires ? endsAtMs || Date.now() + ttlMs : null };
       const fields = fieldCount === undefined ? {} : { fieldCount, ...ofCollection(wire.value.collection) };
       return { type: 'inspect', found, version, valueBytes, ...times, ...fields };
@@ -170,6 +170,6 @@ export type ReplyMessage<Kind> = Extract<WireReply, { $case: Kind }> extends { v
  * kind.
  */
 export function replyMessage<Kind extends WireReply['$case']>(kind: Kind, reply: WireReply): ReplyMessage<Kind> {
-  assert(reply.$case === kind, 'a request is answered by a reply of its own kind');
+  assert(reply.$case === kind, 'a reply has the type of its request');
   return reply.value as ReplyMessage<Kind>;
 }

@@ -151,7 +151,7 @@ function readLifetimeCondition(wire: WireLifetimeCondition): LifetimeCondition {
 
 function readTransaction({ unchanged, requests, script }: TransactionRequest): KvRequest {
   const parts = requests.map(({ request }) => {
-    // Looked at first: a transaction in a transaction in a transaction would take the stack.
+    // This is checked first, because deeply nested transactions would overflow the stack.
     const part = request?.$case === 'transaction' ? undefined : readRequest(request);
     if (part !== undefined && 'key' in part && part.type !== 'transaction') return part;
     throw new DcacheError('INVALID_ARGUMENT', 'a transaction must consist of single-key requests');

@@ -437,7 +437,7 @@ export class SessionClient {
   private onReply({ id, reply, valueBytes }: WireKvReply): void {
     const open = this.calls.get(id);
     if (open === undefined) {
-      if (valueBytes > 0) this.forget(id); // it has timed out here
+      if (valueBytes > 0) this.forget(id); // The request has already timed out.
       return;
     }
     try {

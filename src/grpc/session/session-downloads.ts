@@ -69,7 +69,7 @@ export class SessionDownloads {
     this.downloads.delete(id);
     const { reply, request, giveBack } = download;
     if (reply.type === 'get' && request.type === 'get' && request.pin === true) {
-      // Whoever sends it on says when the memory is free again.
+      // The caller releases the memory once it has sent the value.
       return {
         type: 'pinned',
         value: { parts: [value], bytes: value.length, release: giveBack },

@@ -124,7 +124,7 @@ export class SessionServer {
   /** Replies to the requests already accepted, accepts no more, and closes the session. */
   shutDown(): void {
     this.shuttingDown = true;
-    // Their values will not be whole: they are definitely not done, as the last message says.
+    // Incomplete uploads are definitely not executed, as the final message states.
     this.uploads.dropAll();
     this.maybeEnd();
   }

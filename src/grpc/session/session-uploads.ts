@@ -135,7 +135,7 @@ export class SessionUploads {
   /** @throws DcacheError with INVALID_ARGUMENT for a piece that was not granted or is too long. */
   onPiece(id: number, data: Uint8Array): void {
     const upload = this.uploads.get(id);
-    if (upload === undefined) return; // refused or given up meanwhile
+    if (upload === undefined) return; // The upload was refused or abandoned meanwhile.
     if (!upload.isGranted) throw new DcacheError('INVALID_ARGUMENT', `the value of request ${id} is not granted yet`);
     const value = this.incoming.add(id, data);
     if (value !== undefined) this.finish(id, upload, value);

@@ -135,7 +135,7 @@ export class InboundLink implements LinkProtocol {
     if (message === this.refusal) return;
     this.refusal = message;
     const fields = { peer: this.peer.nodeId, reason, refusal: message };
-    // It passes by itself when the cluster has been founded.
+    // The error ends once the cluster has been founded.
     if (reason === 'not-founded') record.logger.debug(fields, 'a data link was refused');
     else record.logger.warn(fields, 'a data link was refused');
   }

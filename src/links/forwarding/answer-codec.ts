@@ -225,7 +225,7 @@ export function readAnswer(reader: ByteReader): Answer {
         const place = kind === SCAN_WITH_COLLECTIONS ? Math.floor(encoded / COLLECTION_STEP) : encoded;
         const of = readCollection(kind === SCAN_WITH_COLLECTIONS ? encoded % COLLECTION_STEP : 0);
         const entry = entries[place];
-        if (entry === undefined) throw new MalformedBytes('a hash that is no entry of its page');
+        if (entry === undefined) throw new MalformedBytes('a hash index outside its page');
         entries[place] = { ...entry, isHash: true, ...(of === 'hash' ? {} : { of }) };
       }
       return { type: 'scan', entries, cursor };
@@ -286,14 +286,14 @@ function readTransactionAnswer(reader: ByteReader): Extract<Answer, { readonly t
   for (let left = more - 1; left > 0; left--) {
     const isNested = reader.peek() === ANSWER.transaction || reader.peek() === SCRIPTED;
     const answer = isNested ? undefined : readAnswer(reader);
-    if (answer === undefined) throw new MalformedBytes('a transaction in a transaction');
+    if (answer === undefined) throw new MalformedBytes('a nested transaction');
     switch (answer.type) {
       case 'transaction':
       case 'by-session':
       case 'scan':
       case 'count':
       case 'flush':
-        throw new MalformedBytes('a transaction is answered by answers about keys');
+        throw new MalformedBytes('the replies of a transaction are replies for keys');
       case 'failed':
         replies.push(asRejection(answer.error));
         break;

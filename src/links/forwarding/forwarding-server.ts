@@ -124,7 +124,7 @@ class AnsweringLink implements LinkProtocol {
       if (this.stopping) continue;
       for (const asked of requestsIn(payload)) this.serve(asked);
     }
-    // Keys and values are views of them.
+    // Keys and values are views of these buffers.
     return this.stopping;
   }
 
@@ -139,7 +139,7 @@ class AnsweringLink implements LinkProtocol {
     const known = request.type === 'get' ? this.service.tryFastGet(authContext, request, forwards) : undefined;
     if (known !== undefined) return this.add(id, this.answerOf(known));
     this.open++;
-    // A large value is not copied to find out that it is one.
+    // A large value is described instead of copied.
     const asked = request.type === 'get' ? describing(pinning(request)) : request;
     this.service.ask(authContext, asked, timeoutMs, forwards, new LinkRequest(id, this.onOutcome));
   }

@@ -302,7 +302,7 @@ function readTransaction(reader: ByteReader): Extract<KvRequest, { readonly type
   }
   const requests: KeyRequest[] = [];
   for (let left = reader.varint(); left > 0; left--) {
-    // Looked at first: a transaction in a transaction in a transaction would take the stack.
+    // This is checked first, because deeply nested transactions would overflow the stack.
     const isNested = reader.peek() === REQUEST.transaction || reader.peek() === SCRIPTED;
     const part = isNested ? undefined : readRequest(reader);
     if (part === undefined || !('key' in part) || part.type === 'transaction')

@@ -60,7 +60,7 @@ export class KeySignals {
   respondTo(from: string, link: Link): KeyResponder {
     const keeper = this.queues.open();
     const interest = new Interest(this.watch, eventLoopScheduler, async (names) => {
-      // By the end of its own link that node knows that it has missed something.
+      // That node detects missed signals when its own link closes.
       if ((await this.links.to(from)?.ask({ type: 'changed', names })) === undefined) link.close();
     });
     const answer: KeyResponder['answer'] = (question) => {

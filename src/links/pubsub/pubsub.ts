@@ -101,7 +101,7 @@ export class PubSub {
   private proposeSetting(letters: string): Promise<void> {
     return this.deps.setKeyEvents(letters, async (leader) => {
       const answer = await this.links.to(leader)?.ask({ type: 'notify', letters });
-      // To set it twice does no harm.
+      // The request is idempotent, so the client may retry it.
       if (answer === undefined) throw new DcacheError('NO_LEADER', `the leader, ${leader}, has not replied; try again`);
       if (answer.failure !== undefined) throw answer.failure;
     });
@@ -196,7 +196,7 @@ export class PubSub {
     const asked = this.others.flatMap((address) => {
       const wasLost = this.links.hasFailed(address);
       const link = this.links.to(address);
-      // Who was away is not waited for.
+      // A node whose link was lost is not awaited.
       return link === undefined || (wasLost && !link.isReady) ? [] : [link.ask(question)];
     });
     const answers = await Promise.all(asked);

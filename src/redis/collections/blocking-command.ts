@@ -107,11 +107,11 @@ interface Waiting extends Pick<Ticket, 'reserves'> {
 }
 
 export async function takeOrWait(client: RedisClient, keys: readonly Buffer[], waiting: Waiting): Promise<Reply> {
-  // How long the first try takes depends on the way to the key, and must not decide who is first.
+  // The duration of the first attempt depends on the route to the key, and must not affect the order of waiters.
   const sinceMs = Date.now();
   const first = await findingOf(waiting.attempt(true), waiting);
   let reply = typeof first === 'object' ? first.result : await waitInLine(client, keys, waiting, sinceMs);
-  // Nobody is told that there is nothing who has never seen that.
+  // A client gets a nil reply only after a check has confirmed that the keys are empty.
   if (reply === TIME_IS_OVER && first === 'unsure') reply = await waiting.attempt(false);
   if (reply === HUNG_UP) client.cutOff();
   return isNothing(reply) ? NO_ARRAY : reply;
@@ -167,7 +167,7 @@ async function takeIfThere(client: RedisClient, key: Buffer, waiting: Waiting): 
   } catch (error) {
     return findingAfter(error, false);
   }
-  // The look may have lasted a take-over.
+  // The check may have lasted through a failover.
   return client.wait?.isEnding === true ? 'unsure' : findingOf(take(key), waiting);
 }
 

@@ -150,7 +150,7 @@ const TRIM_IN_STEPS: Removal = {
     if count <= 0 then return 0 end
     redis.call('LTRIM', KEYS[1], keepsFirst and 0 or count, keepsFirst and -count - 1 or -1)
     return count`,
-  // It says how many stay at one end.
+  // Only a range that is anchored at one end is idempotent.
   isRepeatable(args) {
     const [start, stop] = [integer(arg(args, 1)), integer(arg(args, 2))];
     return start === 0 ? stop >= 0 : start < 0 && stop === -1;

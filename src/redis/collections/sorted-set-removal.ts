@@ -67,7 +67,7 @@ const REMOVALS: Readonly<Record<RangeKind, Removal>> = {
   rank: {
     step: `local last = math.min(redis.call('ZCARD', KEYS[1]) + ARGV[2], ARGV[1] + ${A_STEP - 1})
       return last >= 0 and redis.call('ZREMRANGEBYRANK', KEYS[1], ARGV[1], last) or 0`,
-    // It says how many stay at either end.
+    // Only a range that keeps a fixed number at either end is idempotent.
     isRepeatable: (args) => integer(arg(args, 1)) >= 0 && integer(arg(args, 2)) < 0,
   },
 };

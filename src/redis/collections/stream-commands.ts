@@ -302,7 +302,7 @@ export const STREAM_COMMANDS: readonly Command[] = [
     {
       step: `local count = redis.call('XTRIM', KEYS[1], ARGV[1], '~', ARGV[#ARGV], 'LIMIT', ${TRIMMED_A_STEP})
         return count < ${TRIMMED_A_STEP} and count + redis.call('XTRIM', KEYS[1], unpack(ARGV)) or count`,
-      // Without a LIMIT of its own.
+      // A command with its own LIMIT is not idempotent.
       isRepeatable: (args) => args.length <= 4,
     },
   ),

@@ -123,7 +123,7 @@ function* claimOptionsIn(args: readonly Buffer[], nowMs: number): Paced<ClaimOpt
     else if (option === 'lastid') options = { ...options, lastId: readId(arg(args, ++i)) };
     else throw new CommandError(`ERR Unrecognized XCLAIM option '${arg(args, i).toString()}'`);
   }
-  // A time that is to come, or none, is now.
+  // A future or negative time means now.
   const deliveredMs = options.deliveredMs > nowMs || options.deliveredMs < 0 ? nowMs : options.deliveredMs;
   const deliveries = options.deliveries !== undefined && options.deliveries >= 0 ? options.deliveries : undefined;
   return { ...options, deliveredMs, deliveries };
@@ -202,7 +202,7 @@ function* claimOld(context: CommandContext, args: readonly Buffer[]): Paced<Repl
       yield* group.deliver({ id, consumer, deliveredMs: nowMs, deliveries: deliveries + (isShort ? 0 : 1) });
       claimed.push(entry);
     }
-    // An entry that is not returned has been read all the same.
+    // An entry counts as read even if it is not returned.
     if (entry !== undefined) bytes += entryBytes(entry);
     [next] = id < MAX_ID ? yield* group.findPending({ from: id + 1n, count: 1 }) : [];
   }

@@ -44,8 +44,7 @@ function describeConsumer({ name, pending, seenMs, activeMs }: Consumer, nowMs: 
 function inShort(stream: Stream): Readonly<Record<string, Reply>> {
   return {
     length: stream.length,
-    // Of trees that there are not: programs look for them.
-    // As Redis would have them, with a hundred entries in a node.
+    // dcache has no radix tree, but clients expect these fields. They assume Redis's 100 entries per node.
     'radix-tree-keys': Math.ceil(stream.length / 100),
     'radix-tree-nodes': Math.ceil(stream.length / 100) + 1,
     'last-generated-id': idText(stream.lastId),

@@ -292,7 +292,7 @@ function readCommand(row: CommandRow): Command {
       const words = await withIds(client, args, reading);
       const attempt = async (): Promise<Reply> => runHandler(client, command, withoutBlock(words));
       const take = async (): Promise<Reply> => runHandler(client, command, words);
-      // Consumers of a group share the entries, all others get each.
+      // The consumers of a group share its entries, and every other reader gets all of them.
       const kind = group && `group ${group[0].toString('latin1')}`;
       const ofGroup = kind === undefined ? {} : ({ kind, needsKeys: true } as const);
       return takeOrWait(client, keys.filter(isStorableKey), { waitMs, group: 'stream', attempt, take, ...ofGroup });

@@ -120,7 +120,7 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
     case 'kill':
       return kill(client, args.slice(1));
     case 'no-evict':
-      // No connection is ever ended to make room.
+      // dcache never evicts clients, so the option is only validated.
       isOn(args, 1);
       return OK;
     case 'no-touch':
@@ -145,7 +145,7 @@ function run(client: RedisClient, args: readonly Buffer[]): Reply | Promise<Repl
     case 'trackinginfo':
       return trackingInfo(client);
     case 'reply':
-      // This one is the first.
+      // The count includes this command.
       client.silentCommands =
         word(args, 1) === 'skip' ? Math.max(2, client.silentCommands) : isOn(args, 1) ? 0 : Infinity;
       return OK;

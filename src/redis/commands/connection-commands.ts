@@ -66,7 +66,7 @@ async function hello(client: RedisClient, args: readonly Buffer[]): Promise<Repl
     } else throw new CommandError(`ERR Syntax error in HELLO option '${arg(args, i).toString()}'`);
   }
   if (login !== undefined) await authenticate(client, ...login);
-  // It tells who answers, which is for users only.
+  // The reply identifies the node, so it requires authentication.
   client.authContext.may('read');
   client.protocol = protocol;
   client.name = name;
@@ -92,7 +92,7 @@ function select(client: RedisClient, args: readonly Buffer[]): Reply | Promise<R
     return OK;
   };
   if (database === 0 || node.owners !== undefined || node.service.features.databases) return choose();
-  // A new cluster knows them in a moment.
+  // A new cluster reaches the required version in a moment.
   return node.service.untilFeature('databases').then(choose);
 }
 

@@ -169,7 +169,7 @@ function targetOf(args: readonly Buffer[]): Target {
     const option = word(args, i);
     if (option === 'replace') replaces = true;
     else if (option === 'absttl') isAbsolute = true;
-    // How long ago, or how often, a key was used is not taken over.
+    // The idle time and access frequency are validated and ignored.
     else if (!hasUse && (option === 'idletime' || option === 'freq') && integer(arg(args, i + 1)) >= 0) {
       hasUse = true;
       i++;

@@ -143,7 +143,7 @@ function randomKey(client: RedisClient): Promise<Reply> {
   const { database, node } = client;
   const { service } = node;
   const partitions = Math.max(1, service.topology.current.primaries.length);
-  // Where all keys are in one partition, any other would lead to its first key.
+  // In a database with one partition, a random partition number would always lead to its first key.
   const isTogether = database >= FIRST_TOGETHER;
   const first = isTogether ? partitionNumber(slotOf(markOf(database)), partitions) : 0;
   const place = (first + Math.random() * (isTogether ? 1 : partitions)) * 2 ** 32;
@@ -169,7 +169,7 @@ function flush(databaseOf: (client: RedisClient) => number) {
   return async (client: RedisClient, args: readonly Buffer[]): Promise<Reply> => {
     const isKnown = args.length === 0 || (args.length === 1 && ['async', 'sync'].includes(word(args, 0)));
     if (!isKnown) throw syntaxError();
-    // Earlier releases know one database, and no number of it.
+    // Earlier releases have one database, and accept no database number.
     const database = client.node.service.features.databases ? databaseOf(client) : 0;
     await client.requests.execute({ type: 'flush', ...(database === 0 ? {} : { database }) });
     return OK;

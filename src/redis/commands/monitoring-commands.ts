@@ -24,7 +24,7 @@ function slowlog({ node, authContext }: RedisClient, args: readonly Buffer[]): R
     return all.map((request): Reply => {
       const { id, atMs, ms, type, key, from, clientName = '' } = request;
       const words = key.length > 0 && known.has(request) ? [type, shownName(key)] : [type];
-      // Clients take it apart at the colon.
+      // Clients split the address at the colon.
       const address = isIP(from) > 0 ? `${from}:0` : from;
       return [id, Math.floor(atMs / 1000), Math.round(ms * 1000), words, address, clientName];
     });

@@ -23,7 +23,7 @@ const begin =
       requireNames(client, names, subject);
       return client.listening.add(subject, names);
     };
-    // Clients come back as soon as a node listens again, and do not ask twice.
+    // Clients resubscribe as soon as a node listens again, and do not retry.
     return client.authContext.mustWait ? client.node.service.access.untilKnown().then(add) : add();
   };
 

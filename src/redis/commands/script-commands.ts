@@ -44,7 +44,7 @@ function evaluateKnown(isReadOnly: boolean) {
     const digest = digestOf(arg(args, 0));
     const known = client.node.scripts.texts.find(digest);
     if (known !== undefined) return runCall(call, known);
-    // What comes behind it waits meanwhile.
+    // Later commands of the connection wait.
     return client.requests.alone(async (ask) => {
       const found = await findElsewhere(client, digest);
       if (found === undefined) throw new CommandError(NO_SCRIPT);

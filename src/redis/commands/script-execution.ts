@@ -20,7 +20,8 @@ import { type Call, factsOf, type ListedKeys, scopeOf } from './script-call.js';
 
 /** @param ask Given if the call has already passed the connection's ordering. */
 export async function runCall(call: Call, text: Buffer, ask?: Ask): Promise<Reply> {
-  // Its messages have their place as a PUBLISH has: behind all that the connection has asked before, ahead of the rest.
+  // A script that may publish is ordered like PUBLISH: after the connection's earlier requests, and before its later
+  // ones.
   if (ask === undefined && factsOf(text).mayPublish)
     return call.client.requests.alone((askNow) => runCall(call, text, askNow));
   try {
@@ -38,7 +39,7 @@ export async function publishAndReply(client: RedisClient, encodedReply: Uint8Ar
     if (!mayUseChannel(client.authContext, channel)) return errorReply(CHANNEL_NOT_ALLOWED);
     sent.push(client.node.pubSub.publish(isSharded, channel, data));
   }
-  // As after PUBLISH, the messages have left before the reply does.
+  // As with PUBLISH, the messages are sent before the reply.
   if (sent.length > 0) await Promise.all(sent);
   return { type: 'written', bytes: reply };
 }

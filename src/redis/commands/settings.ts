@@ -46,7 +46,7 @@ export async function changeSetting({ node, authContext }: RedisClient, args: re
   );
   const others = changes.filter(([name]) => !isTuning(name) && !isLiveSetting(name));
   const isOfKeyEvents = changes.length === 1 && word(args, 0) === KEY_EVENTS;
-  // Programs make sure of what they need, like `cluster-enabled no`: what is so already is granted.
+  // Applications set what they rely on, such as `cluster-enabled no`, so the current value is accepted.
   const fixed = others.find(([name, text]) => now[name] !== text && !waivesDurability(name, text));
   if (!isOfKeyEvents && fixed !== undefined) {
     const [name] = fixed;
@@ -98,7 +98,7 @@ async function changeKeyEvents(node: RedisNode, text: Buffer): Promise<Refusal |
   const letters = settingOf(text.toString('latin1'));
   if (letters === undefined)
     return { name: KEY_EVENTS, problem: `Invalid event class character. Use '${EVENT_LETTERS}'.` };
-  // A new cluster is about to get the version that knows it.
+  // A new cluster reaches the required version in a moment.
   await node.service.untilFeature('keyspaceEvents');
   await node.pubSub.notifyOf(letters);
   return undefined;

@@ -211,7 +211,7 @@ async function setAllIfAbsent(client: RedisClient, args: readonly Buffer[]): Pro
   if (!client.node.service.areTogether(keys)) throw crossSlot(client.node.owners);
   const unchanged = keys.map((key) => ({ key, version: 0, expiresAtMs: null }));
   const transaction = { type: 'transaction', key: arg(args, 0), unchanged, requests } as const;
-  // What follows on the connection may read any of the keys.
+  // Later commands of the connection may read any of the keys.
   const answer = await client.requests.alone((askNow) => askNow(transaction));
   return answer.type === 'transaction' && answer.replies !== null ? 1 : 0;
 }

@@ -131,7 +131,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     since: '2.2.0',
     usage: 'key [key ...]',
     summary: 'Aborts the next EXEC if one of the keys or its TTL changes',
-    // What is read behind it has to be what is watched, or newer.
+    // Later reads must see the watched version or a newer one.
     isBarrier: true,
     run: watch,
   },

@@ -72,7 +72,7 @@ export function* readStream(
   if ((length > 0 && nodeCount === 0) || lastId < stream.lastId) throw badFormat();
   stream.lastId = lastId;
   if (type !== STREAM_TYPES.first) {
-    readName(body); // the entries tell it
+    readName(body); // The entries imply this.
     stream.deletedId = readName(body);
     stream.added = whole(body.longLength());
   }

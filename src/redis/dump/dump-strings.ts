@@ -235,7 +235,7 @@ function unpackPiece(input: Uint8Array, output: Uint8Array, start: number): read
     const count = (control >> 5) + long + 2;
     let source = to - ((control & 0x1f) << 8) - (input[from++] ?? 0) - 1;
     if (source < 0 || to + count > output.length || from > input.length) throw badFormat();
-    // Byte by byte: it may reach into what it writes itself.
+    // The copy is bytewise, because source and destination may overlap.
     for (const stop = to + count; to < stop;) output[to++] = output[source++] ?? 0;
   }
   return [from, to];

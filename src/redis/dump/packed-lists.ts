@@ -121,7 +121,7 @@ export interface BackLengths {
 
 /** Encodes a listpack, the inverse of `itemsOfListpack`. Integers are signed and have 64 bits. */
 export function encodeListpack(items: readonly (Uint8Array | bigint)[], form: BackLengths = {}): Uint8Array {
-  // The highest count says that they have to be counted.
+  // The maximum count means that readers must count the items.
   const count = Math.min(items.length, 0xffff);
   const writer = new ByteWriter()
     .int32(0)
@@ -187,7 +187,7 @@ function ziplistItem(bytes: Buffer, start: number): Item {
     case 0xfe:
       return integer(bytes.readInt8(at + 1), at + 2);
     default:
-      // 0 to 12 in the encoding itself.
+      // The values 0 to 12 are part of the encoding byte.
       if (first > 0xf0 && first < 0xfe) return integer((first & 0x0f) - 1, at + 1);
       throw new BrokenList();
   }

@@ -78,7 +78,7 @@ export function runBatched(client: RedisClient, call: BatchedCall): Promise<Repl
   const { requests, node } = client;
   const { keys, kind } = call;
   const [first] = keys;
-  assert(first !== undefined, 'a call goes where its keys are');
+  assert(first !== undefined, 'a call has a key');
   const key = call.usesOneKey ? first : undefined;
   const isStaged = call.isStaged ?? needsStaging(client, { items: keys.length, elements: 0, bytes: call.bytes });
   if (isStaged || !node.service.features.scriptBatches) {

@@ -21,6 +21,6 @@ export const YIELDED: Reply = { type: 'no-array' };
  */
 export function replyIn(replies: CommandReplies): Extract<Reply, { readonly type: 'written' }> {
   if (replies === 'tooLarge') throw new TooLargeForOneStep();
-  if (replies === 'changed') throw new DcacheError('INTERNAL', 'nothing was watched, and something has changed');
+  if (replies === 'changed') throw new DcacheError('INTERNAL', 'a transaction without watched keys cannot conflict');
   return { type: 'written', bytes: 'refused' in replies ? replies.refused : (replies[0] ?? Buffer.alloc(0)) };
 }

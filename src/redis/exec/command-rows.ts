@@ -99,7 +99,7 @@ export function keySpecifications({ keys, findKeys, flags, group, arity, name }:
       );
     }
   } else if (findKeys !== undefined) {
-    // The number of keys is behind the text of a script, another key, or how long to wait.
+    // The number of keys follows a script, a destination key or a timeout.
     const index = group === 'scripting' || first > 0 || flags.includes('blocking') ? 2 : 1;
     specifications.push(
       specification(

@@ -47,7 +47,7 @@ export function findCommand(
     client.stats.onRejected(name);
     return client.node.hangsUp ? undefined : new CommandError('LOADING Redis is loading the dataset in memory');
   }
-  // Programs that send nothing but transactions do not all look for the owner anew: theirs are passed on.
+  // Clients that send only transactions may not refresh their slot map, so their commands are forwarded.
   const mayMove = fits && client.transaction === undefined;
   const elsewhere = mayMove && owners && redirection(owners, command, args.slice(1));
   if (elsewhere) return new CommandError(elsewhere);

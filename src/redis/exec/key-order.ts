@@ -169,6 +169,6 @@ const WRITTEN = -1;
 
 /** Hashes a key's bytes with FNV-1a. */
 export function keyHash(key: Uint8Array): number {
-  // A small integer, which needs no memory of its own.
+  // A small integer needs no heap allocation.
   return fnv1a(key) & 0x3fffffff;
 }

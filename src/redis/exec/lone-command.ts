@@ -153,7 +153,7 @@ export function executeLone(
     if (call instanceof LoneCommand) reply = context.execute(call);
     else reply = encodeBatchResults(call.commands.map((each) => context.execute(each)));
   } catch (error) {
-    // The overlay words every error, and logs any defect.
+    // The overlay formats every error, and logs any defect.
     if (error instanceof KeyNeeded) throw error;
     return undefined;
   }

@@ -47,7 +47,7 @@ async function settleEach<Item, Result>(
   const step = LIMITS.maxRequestsPerRedisConnection;
   const pace = new Pace();
   for (let from = 0; from < items.length && failures.length === 0; from += step) {
-    // What this node leads is read at once: nobody else would have a turn.
+    // Local keys are read synchronously, so other requests need a pause to run.
     if (from > 0) await pace.pause();
     for (const outcome of await Promise.allSettled(items.slice(from, from + step).map(work))) {
       if (outcome.status === 'fulfilled') results.push(outcome.value);

@@ -19,7 +19,7 @@ const ANY_TYPE = { type: 'any' } as const;
 
 export function requestFor(keys: readonly Uint8Array[], script: Script): ScriptedTransaction {
   const key = keys[0];
-  assert(key !== undefined, 'a program goes where its keys are');
+  assert(key !== undefined, 'a program has a key');
   const requests = keys.map((each): KeyRequest => ({ type: 'get', key: each, hash: ANY_TYPE }));
   return { type: 'transaction', key, unchanged: [], requests, script };
 }

@@ -9,14 +9,14 @@ import { TEMPORARY_MARK } from '../../service/whole-collections.js';
  */
 export function keyBeside(key: Uint8Array, label = ''): Buffer {
   const slot = slotOf(key);
-  // A checksum goes on as if the bytes that follow had it added, and stood alone.
+  // A CRC continues as if its state were XORed into the following bytes.
   const pair = (pairsBySlot ??= findPairs())[slot] ?? 0;
   for (;;) {
     const unique = label + randomBytes(8).toString('hex').slice(label.length);
     const other = Buffer.concat([key, Buffer.from(`${TEMPORARY_MARK}${unique}..`)]);
     const end = other.length - 2;
     other.writeUInt16BE(pair ^ crc16(other, 0, end), end);
-    // Unless a brace has come of it.
+    // The suffix may have introduced a brace.
     if (slotOf(other) === slot) return other;
   }
 }

@@ -137,7 +137,7 @@ export async function askCommands(
     const { encodedReply, limit } = await askWithRetries(ask, named, script, retries);
     return { replies: decodeReplies(encodedReply), limit };
   } catch (error) {
-    // All that they write is together in one entry of a log.
+    // All writes of the programs go into one log entry.
     if (error instanceof DcacheError && error.code === 'VALUE_TOO_LARGE')
       return { replies: 'tooLarge', limit: Infinity };
     throw error;

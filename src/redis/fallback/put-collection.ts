@@ -55,7 +55,7 @@ export async function putCollection(
       size += sizeOf(chunk.value);
       seen = await transact(ask, other, [seen], adding(other, of, chunk.value, WHILE_GROWING));
     }
-    // It may have had to make room for its own fields.
+    // Its own fields may have caused its eviction.
     if (seen === undefined || (of === 'hash' ? seen.valueBytes : seen.fieldCount) !== size) throw copyEnded();
     const commands =
       size === 0 ? [[Buffer.from('del'), key]] : [[Buffer.from('rename'), other, key], commandFor(key, lifetime)];
@@ -74,7 +74,7 @@ export async function putCollection(
     return undefined;
   } finally {
     await ask({ type: 'delete', key: other, condition: ALWAYS }).catch((error: unknown) => {
-      // Its time to live sees to it; what the client has asked for stands as it is.
+      // Its TTL removes the temporary key, and the client's request is unaffected.
       if (!(error instanceof DcacheError)) throw error;
     });
   }

@@ -61,7 +61,7 @@ async function removeInSteps(
     const { encodedReply } = await askWithRetries(ask, [key], script, { maySlice: true, mayLimit: false });
     const bytes = messagesIn(encodedReply).reply;
     const count = /^:(\d+)\r\n$/.exec(toLatin1(bytes))?.[1];
-    // Somebody has put something else there meanwhile.
+    // Another client has replaced the key with another type.
     if (count === undefined) return { type: 'written', bytes };
     removed += Number(count);
     if (Number(count) < A_STEP) return reply?.(args, removed) ?? removed;

@@ -203,7 +203,7 @@ class GatheredKeyspace implements Keyspace {
     else {
       const { replacement } = this;
       const change = request.type === 'change-hash' ? request.change : undefined;
-      assert(change?.type === 'set' && replacement !== undefined, 'a result is stored in place of what was there');
+      assert(change?.type === 'set' && replacement !== undefined, 'a stored result replaces its destination');
       replacement.of = change.of ?? 'hash';
       replacement.fields = change.fields;
     }
@@ -228,7 +228,7 @@ class GatheredKeyspace implements Keyspace {
 
   private async sendRead(request: RequestOfType<'get' | 'inspect'>): Promise<KvAnswer> {
     const answer = await this.send(request);
-    assert(answer.type === request.type || answer.type === 'pinned', 'a read is answered in kind');
+    assert(answer.type === request.type || answer.type === 'pinned', 'a reply has the type of its request');
     this.versions.onRead(request.key, answer.version);
     return answer;
   }

@@ -48,7 +48,7 @@ export async function transferInSteps(
     if (from.equals(to)) return replaces ? 'done' : 'occupied';
     const { version, expiresAtMs, valueBytes, fieldCount } = source;
     const of = fieldCount === undefined ? undefined : (source.of ?? 'hash');
-    // Each try of a large one takes long.
+    // Each attempt on a large value is slow.
     if (of !== undefined) tries += Math.floor(valueBytes / BYTES_A_TRY);
     const found =
       of !== undefined && valueBytes > LIMITS.maxValueBytes

@@ -24,7 +24,7 @@ export function failureText(error: unknown, isWrite = false): string {
   if (code === 'NOT_ENOUGH_NODES') return `CLUSTERDOWN ${message}`;
   if (retryable) return `TRYAGAIN ${message}`;
   if (outcome === 'unknown' && isWrite) return `ERR outcome unknown: ${message}`;
-  // A read can be sent again; a defect would be there again.
+  // A read can be retried, but a defect would recur.
   if (outcome === 'unknown' && code !== 'INTERNAL') return `TRYAGAIN ${message}`;
   return `ERR ${message}`;
 }

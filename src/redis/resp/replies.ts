@@ -125,7 +125,7 @@ export function writeReply(sink: ReplySink, reply: Reply, protocol: Protocol): v
       return sink.text(protocol === 3 ? `,${text}\r\n` : `$${text.length}\r\n${text}\r\n`);
     }
     case 'error':
-      // One line, whatever a message quotes.
+      // An error must be one line, whatever its message quotes.
       return writeLine(sink, '-', reply.text.replace(/[\r\n]+/g, ' '));
     case 'map':
       if (reply.isNested && protocol === 2) return writeItems(sink, '*', reply.entries, protocol);

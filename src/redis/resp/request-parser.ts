@@ -110,7 +110,7 @@ export class RequestParser {
    */
   next(): RedisRequest | undefined {
     while (this.missing === 0) {
-      // An idle connection keeps nothing alive of the memory that reads share.
+      // An idle connection must not retain the shared read buffer.
       if (this.at === this.chunk.length) return void this.push(NO_BYTES);
       if (this.chunk[this.at] !== ARRAY) {
         const words = this.nextLine();

@@ -5,7 +5,7 @@ import { OK, type Reply } from '../resp/replies.js';
 import type { RedisClient } from '../server/redis-client.js';
 
 export async function killScripts({ node, authContext }: RedisClient, kind: ScriptKind): Promise<Reply> {
-  // In an older cluster a script is stopped before anybody could ask for that.
+  // In an older cluster, scripts are stopped too early to be killed.
   if (node.service.features.stagedBatches) {
     // The scripts may be those of any user.
     authContext.may('write');

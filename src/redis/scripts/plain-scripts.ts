@@ -42,7 +42,7 @@ export class PlainScripts {
       const command = this.table.get(name.toLowerCase());
       if (command === undefined || mayUseUnlistedKeys(command)) return false;
       const [first, last] = command.keys;
-      // Some commands would take what follows for another key.
+      // Some commands would treat the following argument as another key.
       if (first !== 1 || (last !== 1 && end !== ')')) return false;
     }
     // Any other mention of KEYS may assign to the table or shadow it.

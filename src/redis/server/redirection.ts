@@ -9,7 +9,7 @@ import { ownerOf, type SlotOwners } from './slot-owners.js';
  * several slots: such commands are served, since clients that care split them themselves.
  */
 export function redirection(owners: SlotOwners, command: Command, args: readonly Buffer[]): string | undefined {
-  // Most requests are where they belong, which their first key shows.
+  // Most requests are at the right node, which their first key shows.
   const first = command.keys[0] === 1 ? args[0] : undefined;
   if (first !== undefined && ownerOf(owners, slotOf(first)) === owners.self) return undefined;
   const [key, ...others] = keysAmong(command, args);

@@ -419,7 +419,7 @@ export class RedisConnection implements SocketReader {
     }
     if (place.isBarrier) {
       this.isHeld = false;
-      place.protocol = this.client.protocol; // what HELLO answers is in the one that it has chosen
+      place.protocol = this.client.protocol; // HELLO replies in the protocol that it has selected.
     }
     this.unanswered--;
     place.batch.unanswered--;
@@ -558,7 +558,7 @@ export class RedisConnection implements SocketReader {
     if (this.unanswered > 0 || this.socket.destroyed || this.socket.writableEnded) return;
     this.flush();
     this.socket.end();
-    // What the client still sends is read and ignored: a connection closed over unread bytes would take the last answer with it.
+    // Further input is discarded, because closing with unread input would reset the connection and lose the last reply.
     this.socket.resume();
     setTimeout(() => this.socket.destroy(), LINGER_MS).unref();
   }

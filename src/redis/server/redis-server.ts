@@ -105,7 +105,7 @@ export class RedisServer {
     if (this.server.listening) this.server.close();
     for (const connection of this.connections) connection.shutDown();
     if (this.connections.size > 0) await this.emptied(graceMs);
-    // Nobody has heard of the rest yet.
+    // The remaining connections have not been served yet.
     await this.sockets.end(0);
   }
 

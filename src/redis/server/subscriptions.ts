@@ -78,7 +78,7 @@ export class Subscriptions implements Subscriber {
 
   onMessage(message: Message, pattern: Uint8Array | undefined): void {
     const { broker, authContext, push, protocol } = this.deps;
-    // Users change while connections stand.
+    // Permissions may change while a connection is open.
     if (!broker.mayUse(authContext, message.channel)) return;
     const version = protocol();
     const name = pattern === undefined ? version : `${version} ${toLatin1(pattern)}`;

@@ -19,7 +19,7 @@ export async function beginTracking(client: RedisClient, args: readonly Buffer[]
       'ERR tracking needs release 0.3.0 on all nodes: dcache cluster status lists the older nodes',
     );
   }
-  // It has hung up meanwhile.
+  // The client has disconnected meanwhile.
   if (!client.others.has(client)) return OK;
   const tracking = trackingOf(client) ?? new Tracking(client, options);
   tracking.change(options);

@@ -135,7 +135,7 @@ export class Tracking implements Tracker {
       if (key.length > LIMITS.maxKeyBytes || !this.mayKnow(key)) continue;
       const text = toLatin1(key);
       unsent.named.add(text);
-      // From now on it may hold what is newer than its own change.
+      // From now on its cache may hold a value that is newer than its own write.
       if (noLoop) for (const own of this.owns) own.delete(text);
       if (reads) unsent.read.add(text);
       if (isOwn) unsent.own.add(text);

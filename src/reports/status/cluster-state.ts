@@ -54,14 +54,14 @@ export function stateOf(report: ClusterReport, map: MapReport, n: number): Servi
     nodes.some((node) => node.nodeId === nodeId && node.ecc?.incarnation === incarnation);
   const zones = new Map(nodes.flatMap(({ nodeId, ecc }) => (ecc === undefined ? [] : [[nodeId, ecc.zone]])));
   const names = new Set(zones.values());
-  // Where each node is alone in its zone, what is said of nodes says it all.
+  // If each node has a zone of its own, the zones add no information.
   const tellsMore = names.size > 1 && names.size < zones.size && !names.has('');
   const voters = nodes.filter(({ role }) => role === 'leader' || role === 'follower').map(({ nodeId }) => nodeId);
   const zoned = { zoneOf: (nodeId: string) => zones.get(nodeId), voters, votersNeeded: needed, isUp };
   return serviceState(map, n, leader !== undefined, {
     nodes: nodes.length,
     up,
-    // The leader knows which of them vote, and this report which of them answer.
+    // The leader knows which nodes vote, and this report knows which respond.
     votersUp: Math.min(up, leader?.reachable ?? electorsUp(report)),
     votersNeeded: needed,
     lostGroups: lostGroups(report),

@@ -205,7 +205,7 @@ const shownKey = (key: Uint8Array): string => legible(presentLine(key), LONGEST_
 function totalOf({ nodes, mode }: ClusterReport): Total {
   const sum = (of: (node: NodeReport) => number): number => nodes.reduce((all, node) => all + of(node), 0);
   return {
-    // In raft mode every node has all of them.
+    // In raft mode every node has all keys.
     keys: mode === 'raft' ? Math.max(0, ...nodes.map(({ keys }) => keys)) : sum(({ keys }) => keys),
     bytes: sum(({ bytes }) => bytes),
     residentBytes: totalResidentBytes(nodes.filter(({ up }) => up)),

@@ -42,7 +42,7 @@ export function joinCommand(
   { program }: Pick<StartedHere, 'program'> = ANYWHERE,
 ): string {
   const isDefault = nodeNumberOf(nodeId) !== undefined && nodes.every(isOfDefaultLayout);
-  // What is in a configuration file may be for that node alone.
+  // A configuration file may be specific to its node.
   const model = nodes.find((node) => node.startCommand !== '' && !node.startCommand.includes(' --config '));
   if (model !== undefined && (isDefault || !isOfDefaultLayout(model))) return likeCommand(model, nodeId, nodes);
   const others = '... (--peers, --k and --m as on the other nodes, and its own addresses)';

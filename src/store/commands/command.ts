@@ -28,7 +28,7 @@ import type { Present } from './write-options.js';
 export type SingleWrite = Exclude<KeyWrite['type'], 'transaction'>;
 export type RequestOf<Type extends KvRequest['type']> = Extract<KvRequest, { readonly type: Type }>;
 
-// Methods throughout: so a table of all commands can be asked for one that takes any request.
+// These are methods, whose parameters are bivariant, so that one table can hold all commands.
 export interface Command<Request extends KvRequest> {
   /**
    * Validates the request. Throws INVALID_ARGUMENT, KEY_TOO_LARGE or VALUE_TOO_LARGE, naming the field and the limit.

@@ -45,7 +45,7 @@ export function isOfVersion2(request: KvRequest): boolean {
 
 /** Executes a write. Throws a DcacheError if there is no memory for it, or the key is too long for the store. */
 export function decideWrite(keys: StoreKeys, write: KeyWrite): WriteReply {
-  // Most writes are sets: by name they need no look-up.
+  // Most writes are sets, which skip the table lookup.
   if (write.type === 'set') return set.decide(keys, write);
   const command: WriteCommand<KeyWrite> = DECIDED[write.type];
   return command.decide(keys, write);

@@ -84,7 +84,7 @@ function writeOnce(keys: StoreKeys, run: Run): readonly KeyReply[] {
     );
     return result.map((each): KeyReply => ('type' in each ? each : { type: 'change-hash', ...each, version }));
   });
-  // Some of them may be possible.
+  // Some of the requests may succeed alone.
   return 'type' in reply ? run.map((request) => keys.part(request)) : reply;
 }
 
@@ -108,7 +108,7 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
   for (const part of parts) {
     if (!isRun(part)) {
       if (part.type === 'change-hash' && part.change.type === 'rename') {
-        // A first record, as large as the changes before may have made it, and a signpost.
+        // This covers the head record, at the largest size that earlier changes may give it, and a signpost.
         const keyBytes = part.key.length + homeOf(store, part.change.from).length;
         bytes += 2 * recordBytes(RECORD_BUCKET, keyBytes, store.partition.table.layout.fragmentAboveBytes, true);
         records += 2;
@@ -131,7 +131,7 @@ function costOfParts(store: SegmentStore, parts: readonly (KeyRequest | Run)[]):
     drafts.set(name, draft);
     const written = draft.touchedBuckets;
     const empty = recordBytes(RECORD_BUCKET, Math.max(key.length, homeOf(store, key).length), 0, true);
-    // And the first record.
+    // The head record is written too.
     bytes += draft.touchedBytes + (written + 2) * empty;
     if (draft.hasUntouchedRoot) bytes += inlineBytesFor(store.partition.table.layout);
     overflowBytes += draft.touchedOverflowBytes + draft.touchedOverflowRecords * empty;

@@ -93,7 +93,7 @@ export function added(before: Uint8Array | undefined, delta: string): string | R
   const current = before === undefined ? 0n : parseDecimal(toLatin1(before));
   if (current === undefined) return rejected('INVALID_ARGUMENT', NO_DECIMAL);
   const sum = formatDecimal(current + (parseDecimal(delta) ?? 0n));
-  // What could not be added to again.
+  // The sum must be valid input for the next increment.
   if (parseDecimal(sum) === undefined) return rejected('INVALID_ARGUMENT', 'the sum is too large');
   return sum;
 }

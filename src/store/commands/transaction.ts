@@ -43,7 +43,7 @@ export const transaction = {
     for (const part of requests) keyCommandOf(part).check(part);
     const bytes = requestBytes(request);
     if (bytes <= LIMITS.maxTransactionBytes || isStaged(request)) return;
-    // The sender of a program has looked at its arguments (redis/fallback/program-retries.ts).
+    // The sender of a program has checked its arguments (redis/fallback/program-retries.ts).
     const most =
       isLongScript(request) || isMessage(request) ? atomicLimit(LIMITS.maxFieldBytes) : atomicLimitOf(requests);
     if (bytes <= most) return;
@@ -69,10 +69,10 @@ export const transaction = {
       const told = `the transaction may write ${bytes} bytes of hash buckets, at most ${LIMITS.maxHashChangeBytes} are allowed`;
       return rejected('VALUE_TOO_LARGE', `${told}; nothing was changed`);
     }
-    // Before the look at what was seen: what has to go to make room may be among it.
+    // Memory is reclaimed before the versions are compared, because a checked key may be evicted.
     const { cap, room } = keys.segments;
     if (cap.isLimited && cap.knowsCollections) {
-      // Pages are written anew by a pop as well, and a full store has to let that through.
+      // A pop also rewrites pages, and must succeed in a full store.
       const others = patches.others.filter(({ type }) => type !== 'change-hash');
       keys.segments.admitGrowth(growth + patches.growth + growthBytes(others, bytesOf), mayUseReserve);
       const ofOthers = recordsBytes(others, bytesOf);
@@ -80,12 +80,12 @@ export const transaction = {
     } else if (cap.isLimited) keys.segments.admitGrowth(growthBytes(requests, bytesOf));
     if (!unchanged.every((seen) => isUnchanged(seen, keys.find(seen.key), keys.clockOffsetMs)))
       return { type: 'transaction', replies: null };
-    // Replicas of release 0.2.0 may refuse a part for want of memory, and all have to decide alike.
+    // Replicas of release 0.2.0 may refuse a part for lack of memory, and all replicas must decide alike.
     const replies = cap.knowsCollections ? room.asPromised(() => executeAll(keys, all)) : executeAll(keys, all);
     return { type: 'transaction', replies };
   },
   encode(writer, { unchanged, requests, script, atIndex, lastDeletes = EMPTY_BYTES, mayUseReserve }) {
-    assert(script === undefined, 'what a script has done is logged');
+    assert(script === undefined, 'the effects of a script are logged, and not the script');
     if (mayUseReserve === true) writer.uint8(KIND_WITH_RESERVE);
     if (atIndex === undefined) writer.uint8(KIND);
     else writer.uint8(KIND_AT_INDEX).varint(atIndex).lengthAndBytes(lastDeletes);
@@ -174,7 +174,7 @@ export function* valueSteps(
     const written = command.writes === 'nothing' ? undefined : command.writtenBytes(request, before ?? 0);
     yield { request, before, written, answered: command.answeredBytes(request, before ?? 0) };
     if (command.writes === 'fields') lengths.set(name, (before ?? 0) + (written ?? 0));
-    // A condition may keep the old one.
+    // A conditional write may keep the old value.
     else if (command.writes === 'value') lengths.set(name, Math.max(written ?? 0, before ?? 0));
     else lengths.set(name, request.type === 'delete' && request.condition.type === 'always' ? undefined : before);
   }

@@ -162,7 +162,7 @@ export function* eachFieldIn(bytes: Uint8Array): Generator<Field> {
 export function replaced(fields: Uint8Array, start: number, end: number, field: Field | undefined): Uint8Array {
   const newBytes = field === undefined ? 0 : fieldBytes(field);
   const bytes = SLAB.take(fields.length - (end - start) + newBytes);
-  // Without a view where all of them stay in front.
+  // No view is allocated if all fields precede the change.
   if (start > 0) bytes.set(start === fields.length ? fields : fields.subarray(0, start));
   if (field !== undefined) writeField(bytes, start, field);
   if (end < fields.length) bytes.set(fields.subarray(end), start + newBytes);

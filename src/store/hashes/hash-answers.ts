@@ -115,7 +115,7 @@ export function bucketsFor(hash: BucketSource, question: FieldQuery): Iterable<n
       return bucketsWith(hash, question.names);
     case 'all':
     case 'any':
-      // No answer holds more.
+      // No reply can be this large.
       if (hash.valueBytes > LIMITS.maxValueBytes) return [];
       return Array.from({ length: bucketCount(hash) }, (_, index) => bucketAt(hash, index));
     case 'some':

@@ -87,7 +87,7 @@ export function encodeWriteBatch(batch: WriteBatch): Uint8Array<ArrayBuffer> {
   for (const mark of batch.readMarks) writer.varint(mark >>> 0);
   writer.varint(batch.writes.length);
   for (const write of batch.writes) encodeLogged(writer, write);
-  // To copy a large value once more costs more than the few bytes that were reckoned too much.
+  // Copying a large value again costs more than the few surplus bytes.
   return (size - writer.length) * 16 < size ? writer.finishView() : writer.finish();
 }
 

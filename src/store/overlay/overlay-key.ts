@@ -140,7 +140,7 @@ export class OverlayKey implements ValueKeys {
     this.timeMs = time.expiredUpToMs;
     this.expiryPause = time.expiredUpToMs < time.nowMs ? { sinceMs: 0, nowMs: time.nowMs } : undefined;
     const found = read({ type: 'inspect', key, opens: true });
-    // What is over by now is removed before a transaction looks at it.
+    // An expired key is removed before a transaction sees it.
     this.isOver =
       overlay.remote === undefined &&
       found.type === 'inspect' &&
@@ -344,7 +344,7 @@ export class OverlayKey implements ValueKeys {
   }
 
   dropRun(): never {
-    throw new DcacheError('INTERNAL', 'values come to a draft whole');
+    throw new DcacheError('INTERNAL', 'an overlay receives values unsplit');
   }
 
   /**
@@ -393,7 +393,8 @@ export class OverlayKey implements ValueKeys {
     const { content, fields, expiresAtMs, seen } = this;
     const { key } = seen;
     const deletion = { type: 'delete', key, condition: ALWAYS } as const;
-    // Also where nothing was there: whoever computes a value for a missing key has to notice every write to it (kv-decisions.ts).
+    // The delete is logged even for a missing key, because a client that computes its value must notice every write
+    // (kv-decisions.ts).
     if (content === undefined) return [deletion];
     const lifetime: Lifetime = expiresAtMs === Infinity ? FOREVER : { type: 'until', atMs: expiresAtMs };
     const expiry = (before: number): KeyRequest[] =>

@@ -178,7 +178,7 @@ export class Cleaner {
     for (let number = table.limit - 1; number > 0; number--) {
       const segment = table.maybe(number);
       if (segment?.isCleanable !== true) continue;
-      // What is moved may need a segment of that size, and has to find one below.
+      // The moved records may need a segment of that size, which must have a lower number.
       if (!this.fitsBelow(segment)) return false;
       if (!this.store.isIntact(segment)) continue;
       this.begin(segment);
@@ -238,7 +238,7 @@ export class Cleaner {
     if (this.placement.headOf('move') < number && this.placement.availableBytes('move') >= liveBytes) return true;
     const { table } = this.store;
     const lowest = table.lowestFree(sizeBytes);
-    // Where none may be opened, moves would go to the segment for writes, wherever that is.
+    // If no segment may be opened, moves would go to the open write segment, whatever its number.
     return lowest !== 0 && lowest < number && this.cap.mayOpen(table.layout.sizeBytes(lowest), true);
   }
 
@@ -262,7 +262,7 @@ export class Cleaner {
         : Math.min(writtenBytes * (1 - SPARSEST), this.toleratedDeadBytes),
       writtenBytes * (1 - DENSE_WHILE_BUSY),
     );
-    // The cap is checked last, because it has to ask all groups of the node.
+    // The limit is checked last, because that queries all groups of the node.
     if (writtenBytes - liveBytes > mostDeadBytes || this.cap.isTight) return true;
     return this.isSparserThan(DENSE) && !this.cap.isAmple;
   }

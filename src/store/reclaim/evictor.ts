@@ -140,15 +140,17 @@ export class Evictor {
       const segment = this.currentSegment() ?? this.oldest(isLastResort, spared.passed ?? NO_NUMBERS);
       if (segment === undefined || (spared.passed?.size ?? 0) > MAX_PASSED) {
         if ((spared.passed?.size ?? 0) === 0) return 0;
-        // All is in use, and something has to go.
+        // All values are recently used, but one must be evicted.
         spared.passed = undefined;
         continue;
       }
       // Memory is coming free, and this segment may need more moves than are left: the next step takes it.
       if (this.cap.isReleasing && this.offset === 0 && segment.liveBytes > mostTouched - spared.touched) return 0;
-      // Under a cap of the node, no more is moved at once than the log has room for (memory-reserve.ts); the next call goes on there.
+      // Under a node-wide limit, one call moves no more than the log's reserve allows (memory-reserve.ts). The next
+      // call continues.
       const mostHeadless = this.cap.isLimited ? Infinity : segment.length;
-      // What this call has spared already is not spared again: each round would hold a block until its release is committed.
+      // Records that this call has spared are not spared again, because each round would hold a block until its release
+      // is committed.
       const hasComeRound = this.cap.isOfNode && segment.serial > openedBefore;
       const bytes = this.endNextIn(segment, spared, hasComeRound ? 0 : mostTouched, mostHeadless);
       if (bytes === LASTS) return Math.ceil(segment.length * LOOKED_THROUGH_SHARE);
@@ -227,7 +229,7 @@ export class Evictor {
   evictSoonest(isLastResort: boolean): number {
     const location = this.ttl.next();
     if (location === 0) return 0;
-    // Its segment is gone from here now: another value is chosen.
+    // Its segment is no longer local, so another value is chosen.
     if (!this.store.isReadable(location)) return this.evictSoonest(isLastResort);
     this.store.readAt(location, this.view);
     const elsewhere = isLastResort ? undefined : this.ttl.segmentElsewhere();
@@ -281,7 +283,7 @@ export class Evictor {
         return IN_USE;
       } else if (this.isEndable(view)) {
         const bytes = this.evict(segment, offset, view);
-        // A bucket whose collection has ended by its head.
+        // This is a bucket of a collection whose head has been deleted.
         if (segment.isLive(offset)) this.offset = offset;
         if (!isLastResort && !this.cap.isLimited) this.lasting.onOtherEvicted(bytes);
         this.probation.onEvicted(bytes);
@@ -345,7 +347,7 @@ export class Evictor {
    */
   private oldest(isLastResort: boolean, passed: ReadonlySet<number>): Segment | undefined {
     let oldest = this.nextSealed(isLastResort, passed);
-    // At a stand-in the open segments are what has just been written, and others have to go before.
+    // At an acting primary the open segments hold the newest writes, so other segments are evicted first.
     const maySeal = oldest === undefined && passed.size === 0 && this.store.table.droppedCount === 0;
     if (maySeal && (this.placement.seal('write') || this.placement.seal('move')))
       oldest = this.nextSealed(isLastResort, passed);
@@ -365,7 +367,7 @@ export class Evictor {
   }
 
   private nextAmong(isLastResort: boolean, isOffered: (segment: Segment) => boolean): Segment | undefined {
-    // Under a cap of its own, a store makes room by what is here.
+    // With a limit of its own, a store evicts only local segments.
     if (this.cap.isLimited) return this.oldestSealed((segment) => segment.isCleanable && isOffered(segment));
     const isOnProbation = (segment: Segment): boolean => !segment.isProtected && isOffered(segment);
     const prefersProbation = this.cap.isOfNode && this.probation.isNext;
@@ -421,7 +423,7 @@ export class Evictor {
     if (!this.isPart(view)) return false;
     // The first record has passed probation, and the others follow it.
     if (this.cap.isOfNode && head.isProtected && !segment.isProtected) return true;
-    // Nearer to the newest ones than to this one.
+    // The head is closer to the newest segment than to this one.
     if (this.cap.isLimited) return 2 * head.serial > segment.serial + table.opened;
     return 2 * head.usedAt > segment.usedAt + table.pool.openings;
   }

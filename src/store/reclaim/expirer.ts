@@ -235,7 +235,7 @@ export class PartialDeletes {
    * dead.
    */
   end(tag: number, location: Location, view: RecordView, reason: RemoveReason): number {
-    // What is left of a hash is the business of hashes/lazy-free.ts.
+    // The remains of a collection are freed by hashes/lazy-free.ts.
     const endsAtOnce = view.kind === RECORD_HASH_HEAD || this.values.isWhole(view);
     if (endsAtOnce) return this.values.remove(tag, location, view, reason);
     const { serial } = this.store.table.get(segmentOf(location));

@@ -119,7 +119,7 @@ export class SpaceAllocator {
   }
 
   private evict(isLastResort = false, mostTouched?: number): number {
-    // Nothing that is still good goes while there is something that has ended.
+    // No live value is evicted while the remains of a deleted one can be freed.
     const { remains } = this.deps.values;
     if (remains.isDue) return Math.max(1, remains.step(EXPIRY_FOR_ROOM_BYTES));
     switch (this.deps.cap.policy) {
@@ -154,13 +154,13 @@ export class SpaceAllocator {
   makeSpaceForAll(bytes: number, largestBytes: number): void {
     const { partition, placement, cap } = this.deps;
     const segmentBytes = partition.table.layout.largestBytes;
-    // One segment for all of them might be much larger than what was promised.
+    // A single segment for all records might be much larger than the reservation.
     if (this.isPromised && cap.isLimited && partition.table.limit + bytes / PAGE_BYTES < MAX_SEGMENTS) return;
     if (bytes <= segmentBytes) {
       this.makeSpace(bytes);
       return void placement.place('write', bytes);
     }
-    // In each segment the next record may just not fit.
+    // Each segment may waste almost one record at its end.
     const segments = Math.ceil(bytes / (segmentBytes - largestBytes)) + 1;
     const canPlaceAll = (): boolean =>
       partition.table.limit + segments <= MAX_SEGMENTS && cap.mayOpen(segments * segmentBytes, false);
@@ -180,7 +180,7 @@ export class SpaceAllocator {
     if (!cap.isLimited) return;
     const { layout } = partition.table;
     const forLargest = layout.sizeBytes(layout.firstOfSize(Math.min(largestBytes, layout.largestBytes)));
-    // The last record may open a segment of its own, and cleaning needs all of what is held back for it.
+    // The last record may open a segment of its own, and cleaning needs its whole reserve.
     const neededBytes = bytes + Math.max(forLargest, layout.sizeAtBytes(cap.maxBytes));
     let [cleanings, freed] = [0, 0];
     while (placement.availableBytes('write') < bytes && !cap.mayOpen(neededBytes, false)) {

@@ -28,7 +28,7 @@ export function encodePosition({ tag, after }: ScanPosition): Uint8Array {
  */
 export function decodePosition(cursor: Uint8Array): ScanPosition {
   if (cursor.length === 0) return START;
-  if (cursor.length < TAG_BYTES) throw new MalformedBytes('a cursor that no scan has given');
+  if (cursor.length < TAG_BYTES) throw new MalformedBytes('an invalid scan cursor');
   const tag = new DataView(cursor.buffer, cursor.byteOffset, TAG_BYTES).getInt32(0);
   return { tag, after: cursor.subarray(TAG_BYTES) };
 }

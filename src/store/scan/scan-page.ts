@@ -57,7 +57,7 @@ export function scanPage(store: SegmentStore, request: ScanRequest, nowMs: numbe
     }
     if (keys.length > 1) keys.sort((a, b) => compareBytes(a.key, b.key));
     if (!isHere) {
-      assert(!isFirst, 'what the first tag of a page needs has been fetched');
+      assert(!isFirst, 'the records for the first tag of a page have been fetched');
       return page.reply({ tag, after });
     }
     isFirst = false;

@@ -254,7 +254,7 @@ export class PartitionStore implements LocationCommands {
   beginLoss(number: number, records: RecordRefs): number {
     for (let i = 0; i < records.count; i++) {
       const location = records.location(i);
-      assert(segmentOf(location) === number, 'what is lost with a segment lay in it');
+      assert(segmentOf(location) === number, 'a record that is lost with a segment was in that segment');
       this.index.remove(records.tag(i), location);
       if (this.headless.count > 0) this.headless.forget(location);
     }
@@ -325,7 +325,7 @@ export class PartitionStore implements LocationCommands {
     const offset = offsetOf(location);
     if (sizeBytes === undefined) this.scratch.read(segment.bytes, offset);
     if (segment.isAsNoted(offset, sizeBytes ?? this.scratch.sizeBytes)) return true;
-    // Nothing was noted yet of a segment that has come from elsewhere.
+    // A segment from another node has no line sums yet.
     if (hashBytes(segment.bytes, segment.length, 0) !== segment.checksum) return false;
     this.table.noteBytes(segment);
     return true;
@@ -342,7 +342,7 @@ export class PartitionStore implements LocationCommands {
       view.endsWithin(segment.length) &&
       (!segment.isLive(offset) || (this.index.has(this.tagOf(view), location) && this.isReadable(location)));
     if (isOne) return true;
-    assert(segment.state === 'sealed' && this.checksBytes, 'the records of a segment lie behind one another');
+    assert(segment.state === 'sealed' && this.checksBytes, 'the records of a segment are contiguous');
     this.isIntact(segment);
     return false;
   }
@@ -482,7 +482,7 @@ export class PartitionStore implements LocationCommands {
   /** Returns the tag and location of each live record of a local segment, as consecutive pairs in offset order. */
   liveRecords(number: number): Int32Array<ArrayBuffer> {
     const segment = this.table.get(number);
-    assert(segment.isRaw, 'records are read where their bytes are');
+    assert(segment.isRaw, 'records are read from local segments');
     const found: number[] = [];
     const record = this.scratch;
     for (let offset = 0; offset < segment.length; offset += record.sizeBytes) {

@@ -34,9 +34,9 @@ export class Placement {
   /** Continues with the open segments that another Placement has left in the store. */
   adopt(): void {
     const open = [...this.store.table.all()].filter((segment) => segment.state === 'open');
-    assert(open.length <= 2, 'a store has at most one open segment a head');
+    assert(open.length <= 2, 'a store has at most one open segment per head');
     const [first, second] = open;
-    // One that came from another replica does not say what it was for; either will do.
+    // A segment from another replica does not record its purpose, so either assignment works.
     const swap = first?.head === 'move' || second?.head === 'write';
     const [write, move] = swap ? [second, first] : [first, second];
     this.restore(write?.number ?? 0, move?.number ?? 0);
@@ -72,7 +72,7 @@ export class Placement {
     if (this.availableBytes(head) >= sizeBytes) return this.heads[head];
     if (this.sharesHead(head, sizeBytes)) return this.heads.write;
     const number = this.store.table.lowestFree(sizeBytes);
-    assert(number !== 0, 'whoever places a record has asked whether it can be placed');
+    assert(number !== 0, 'the caller has checked that the record can be placed');
     this.seal(head);
     this.commands.open(number, head);
     this.heads[head] = number;

@@ -105,7 +105,7 @@ export function writeRecord(
   const valueBytes = value.length;
   const expires = expiresAtMs > 0;
   const size = recordBytes(kind, keyBytes, valueBytes, expires);
-  assert(at + size <= target.length, 'a record is written where there is room');
+  assert(at + size <= target.length, 'a record fits its segment');
   target[at] = kind | (expires ? HAS_EXPIRY : 0) | (isNumbered(kind) ? 0 : number << COLLECTION_SHIFT);
   let cursor = writeVarint(target, at + 1, keyBytes);
   cursor = writeVarint(target, cursor, valueBytes);

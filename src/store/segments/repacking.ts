@@ -87,7 +87,7 @@ export class Repacking {
     let [bytes, looks, lastTag] = [0, 0, fromTag];
     for (let more = partition.index.seek(cursor, fromTag); more; more = partition.index.advance(cursor)) {
       const { tag, location } = cursor;
-      // All of one tag together, since the next step begins with a tag.
+      // Keys with one tag stay in one step, because the next step begins at a tag.
       if ((looks >= this.looksAtOnce || bytes >= BYTES) && tag !== lastTag) return { keys, end: tag };
       lastTag = tag;
       looks++;

@@ -167,7 +167,7 @@ export class SegmentStore {
     const tag = partition.keyTag(key);
     const location = partition.find(tag, key, 0, key.length);
     entry.tag = tag;
-    // Another key may have the tag, or a bit of this one has flipped.
+    // Another key may have the same tag, or this key may be corrupt.
     if (location === 0) return partition.index.first(tag) === 0 ? 'miss' : 'unsure';
     const { kind } = partition.found;
     if ((kind !== RECORD_VALUE && kind !== RECORD_PACKED) || !partition.isReadable(location)) return 'unsure';
@@ -277,7 +277,7 @@ export class SegmentStore {
     this.advanceClock(nowMs);
     const tag = this.partition.keyTag(key);
     this.room.admit(this.largeBytes(key, totalBytes), tag, key, this.clock);
-    // A slice of a Buffer would be no copy.
+    // `slice()` of a Buffer would not copy.
     return this.values.beginRun(new Uint8Array(key), tag);
   }
 
@@ -345,7 +345,7 @@ export class SegmentStore {
       this.tidy(0);
       return false;
     }
-    // Making space may end the very segment that the value lies in.
+    // Reclaiming memory may free the segment that holds the value.
     const content = partition.found.value().slice();
     const { kind, number } = partition.found;
     assert(beginsKey(kind), 'a key was found by its first record');

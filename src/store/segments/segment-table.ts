@@ -168,7 +168,7 @@ export class SegmentTable {
   }
 
   open(number: number, head: Head = 'write'): void {
-    // In doubling steps where that saves a noticeable part of what is held, and at once where it does not.
+    // The buffer grows by doubling only if that saves a noticeable share of the store's memory.
     const sizeBytes = this.layout.sizeBytes(number);
     let firstBytes = PAGE_BYTES;
     while (firstBytes < sizeBytes && firstBytes * FIRST_STEP_SHARE < this.chargedTotal) firstBytes *= 2;
@@ -193,7 +193,7 @@ export class SegmentTable {
   /** Rolls back and zeroes the bytes of an open segment from `length` on. */
   rewind(number: number, length: number): void {
     const segment = this.get(number);
-    assert(segment.state === 'open' && length <= segment.length, 'only the end of an open segment is taken back');
+    assert(segment.state === 'open' && length <= segment.length, 'only the end of an open segment is undone');
     segment.bytes.fill(0, length, segment.length);
     this.writtenTotal -= segment.length - length;
     segment.length = length;
@@ -297,7 +297,7 @@ export class SegmentTable {
   /** Rolls back `beginLoss`. The bitmaps of the segment's records were left unchanged. */
   undoLoss(number: number, liveBytes: number): void {
     const segment = this.get(number);
-    assert(segment.state === 'releasing' && !segment.isRaw, 'a loss that is taken back was begun');
+    assert(segment.state === 'releasing' && !segment.isRaw, 'an undone loss was begun');
     this.recharge(segment, () => (segment.state = 'sealed'));
     this.writtenTotal += segment.length;
     this.liveTotal += liveBytes;
@@ -316,7 +316,7 @@ export class SegmentTable {
   /** Rolls back `beginRelease`. */
   undoRelease(number: number): void {
     const segment = this.get(number);
-    assert(segment.state === 'releasing', 'a release that is taken back was begun');
+    assert(segment.state === 'releasing', 'an undone release was begun');
     this.recharge(segment, () => (segment.state = 'sealed'));
     this.writtenTotal += segment.length;
     this.noteIfColdest(segment);
@@ -326,7 +326,7 @@ export class SegmentTable {
   /** Rolls back a seal, so that the segment is open again. */
   undoSeal(number: number): void {
     const segment = this.get(number);
-    assert(segment.state === 'sealed' && segment.isRaw, 'a seal is taken back while the bytes are here');
+    assert(segment.state === 'sealed' && segment.isRaw, 'a seal is undone while the bytes are local');
     this.recharge(segment, () => (segment.state = 'open'));
     this.setLineSums(segment, undefined);
     this.openSegments.add(segment);
@@ -339,7 +339,7 @@ export class SegmentTable {
     const segment = this.get(number);
     assert(
       segment.state === 'open' && segment.length === 0 && segment.serial === this.openCount,
-      'an opening that is taken back was the last, and the segment is empty',
+      'an undone opening was the last, and the segment is empty',
     );
     this.chargedTotal -= segment.chargedBytes;
     this.forget(segment);
@@ -411,7 +411,7 @@ export class SegmentTable {
   /** @param reserve Allocates memory for `length` bytes of any content, or only for their bitmaps. */
   private restoreFacts(facts: SegmentFacts, length: number, reserve: (segment: Segment) => void): Segment {
     const segment = new Segment(this.pool, facts.number, facts.serial, this.layout.sizeBytes(facts.number), PAGE_BYTES);
-    // How old it is nobody says; of those that come together the order of their openings does.
+    // The age of a restored segment is unknown. Segments that are restored together are ordered by their serials.
     segment.usedAt = this.restoredAt ??= this.pool.openings;
     reserve(segment);
     segment.restoreBits(facts.live, facts.touched);
@@ -469,15 +469,15 @@ export function isColder(a: Segment, b: Segment): boolean {
  * are included without a copy.
  */
 export function imageOf(segment: Segment, bytes: Uint8Array): SegmentImage {
-  assert(bytes.length === segment.length, 'a segment that travels is whole');
+  assert(bytes.length === segment.length, 'a transferred segment is complete');
   return { ...factsOf(segment), bytes };
 }
 
 /** Returns the segment's metadata, with copies of its bitmaps. Its bytes need not be local. */
 export function factsOf(segment: Segment): SegmentFacts {
   const { state } = segment;
-  assert(state !== 'releasing', 'a segment that travels is in use');
-  // As many bits as there are spans, in whole words: how much memory the segment has taken is not part of the state.
+  assert(state !== 'releasing', 'a transferred segment is in use');
+  // The bitmap is sized by the length, because the allocated size is not part of the state.
   const bitBytes = Math.ceil(segment.length / (SPAN_BYTES * 32)) * 4;
   return {
     number: segment.number,
@@ -494,6 +494,6 @@ export function factsOf(segment: Segment): SegmentFacts {
 
 /** Returns the segment's image with a copy of its bytes, which must be local. */
 export function copyOfSegment(segment: Segment): SegmentImage {
-  assert(segment.isRaw, 'a segment is copied where its bytes are');
+  assert(segment.isRaw, 'a copied segment is local');
   return imageOf(segment, segment.bytes.slice(0, segment.length));
 }

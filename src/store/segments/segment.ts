@@ -156,7 +156,7 @@ export class Segment {
 
   /** Allocates memory for a segment that has none, and copies `bytes` into it as its whole contents. */
   fillWith(bytes: Uint8Array): void {
-    assert(bytes.length <= this.sizeBytes && this.block === undefined, 'what a segment is filled with fits its size');
+    assert(bytes.length <= this.sizeBytes && this.block === undefined, 'the content of a segment fits its size');
     if (bytes.length > 0) this.moveTo(this.pool.allocate(this.blockBytesFor(bytes.length)), bytes);
   }
 
@@ -165,7 +165,7 @@ export class Segment {
    * returns false and changes nothing.
    */
   fillBy(length: number, read: (target: Uint8Array) => boolean): boolean {
-    assert(length <= this.sizeBytes && this.block === undefined, 'what a segment is filled with fits its size');
+    assert(length <= this.sizeBytes && this.block === undefined, 'the content of a segment fits its size');
     const block = this.pool.allocate(this.blockBytesFor(length));
     clearBlock(block, length);
     const isRead = read(block.bytes.subarray(0, length));
@@ -176,7 +176,7 @@ export class Segment {
 
   /** Allocates the bitmap of a new segment whose `length` bytes are not local, as it would be after `dropBytes`. */
   reserveBits(length: number): void {
-    assert(length <= this.sizeBytes && this.block === undefined, 'a segment whose bytes are elsewhere fits its size');
+    assert(length <= this.sizeBytes && this.block === undefined, 'a remote segment fits its size');
     this.liveBits = resized(this.liveBits, this.blockBytesFor(length));
   }
 
@@ -231,7 +231,7 @@ export class Segment {
 
   /** Lends the bytes of a sealed, local segment. */
   lend(): Loan {
-    assert(this.block !== undefined, 'a segment is lent where its bytes are');
+    assert(this.block !== undefined, 'a borrowed segment is local');
     return new Loan(this.block, this.length);
   }
 

@@ -185,7 +185,7 @@ export class Values {
   put(key: Uint8Array, to: Location, tag: number, supersedes: RecordRefs, expiringBytes: number): void {
     this.commands.put(to, tag, supersedes);
     this.news?.onPut(key, supersedes.count === 0);
-    // After the command: at the begin of each one, the counters are those of the commands before.
+    // This follows the command, so that each command starts with the counters of its predecessors.
     if (supersedes.count === 0) {
       this.keyTotal++;
       if (key[0] === MARK_BYTE) this.markedKeys = recounted(this.markedKeys, key, 1);
@@ -203,7 +203,7 @@ export class Values {
     refs.clear();
     if (old === 0) return this.put(key, to, tag, refs, expiringBytes);
     const expires = store.found.expiresAtMs > 0;
-    // In raft mode nobody has removed what is over before it is written to.
+    // In raft mode an expired key may still be stored when it is overwritten.
     if (expires && store.found.expiresAtMs <= nowMs) this.tellEnd(store.found, 'expire');
     const view = store.found.kind === RECORD_HASH_HEAD ? head : store.found;
     if (view === head) store.readAt(old, head);
@@ -231,7 +231,7 @@ export class Values {
     if (!isHead(view.kind) || this.store.table.droppedCount === 0) return 0;
     const records = recordsUnder(this.store, view);
     for (const number of records.all()) {
-      // What was lost with its segment, or ended before, is in nobody's way.
+      // A record that was lost with its segment, or deleted earlier, needs no removal.
       if (records.find(number) === 0 && this.store.unsettled !== 0) return segmentOf(this.store.unsettled);
     }
     return 0;
@@ -284,7 +284,7 @@ export class Values {
   private endKey(view: RecordView, bytes: number, reason: RemoveReason): void {
     this.tellEnd(view, reason);
     this.commands.remove(this.refs, reason);
-    // What was flushed is not counted any more.
+    // Flushed records are no longer counted.
     if (this.store.isFlushed(view)) return;
     this.keyTotal = Math.max(0, this.keyTotal - 1);
     this.markedKeys = this.markedWithout(view);
@@ -419,7 +419,7 @@ export class Values {
     for (const number of records.all()) {
       const location = records.find(number);
       if (location !== 0) refs.add(records.tagOf(number), location, this.store.found.sizeBytes);
-      else assert(this.store.unsettled === 0, 'every fragment of a value that is ended is here, or was lost');
+      else assert(this.store.unsettled === 0, 'every fragment of a deleted value is local or lost');
     }
   }
 

@@ -78,7 +78,7 @@ export class SegmentKvSnapshot implements StoreSnapshot {
     for (const frame of this.segments.frames()) {
       frames.push(frame);
       bytes += frame.length;
-      // Between two pieces the store may give up several segments.
+      // The store may release several segments between two pieces.
       if (this.segments.holdsAlone && bytes < JOINED_BYTES) continue;
       yield withLengths(frames);
       frames = [];

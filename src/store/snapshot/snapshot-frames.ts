@@ -166,7 +166,7 @@ class Reader {
 
   constructor(frame: Uint8Array) {
     if (frame.length < 8 || (frame.length & 3) !== 0) throw corrupt('a frame is truncated');
-    // A frame may lie anywhere in a network buffer; hashing wants whole words.
+    // Hashing needs aligned words, and a frame in a network buffer may be unaligned.
     this.frame = (frame.byteOffset & 3) === 0 ? frame : frame.slice();
     this.view = new DataView(this.frame.buffer, this.frame.byteOffset, this.frame.length);
     this.end = frame.length - CHECKSUM_BYTES;

@@ -29,7 +29,7 @@ class Accumulator {
   }
 
   addBits(bits: Uint8Array): void {
-    // Bits are cut where zeros begin, since how far they were allocated is not part of the state.
+    // Trailing zeros are dropped, because the allocated size is not part of the state.
     let end = bits.length;
     while (end > 0 && bits[end - 1] === 0) end--;
     for (let i = 0; i < end; i++) this.add(bits[i] ?? 0);

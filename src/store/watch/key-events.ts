@@ -94,7 +94,7 @@ function ofEnd(lifetime: Lifetime, nowMs: number): readonly Happening[] {
 /** @param count The number of fields added or removed. */
 function ofFields(change: HashChange, count: number, isGone: boolean): readonly Happening[] {
   const { type, of = 'hash' } = change;
-  // The commands of the other types say themselves what they have done; what is left brings a collection from elsewhere.
+  // The commands of other types emit their own events, and the remaining changes move a collection.
   if ((of !== 'hash' && of !== 'set') || type === 'edit' || type === 'rename') return [['g', 'restore']];
   const goesByCount =
     of === 'set' || type === 'remove' || type === 'sweep' || (change.type === 'set' && change.onlyNew === true);

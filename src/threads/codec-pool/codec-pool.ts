@@ -80,10 +80,10 @@ export class CodecPool implements RebuildPool {
   run(job: RebuildJob, priority: RebuildPriority): Promise<number> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw closedError();
-      assert(job.target.buffer instanceof SharedArrayBuffer, 'another thread writes to where this one reads');
+      assert(job.target.buffer instanceof SharedArrayBuffer, 'the worker writes to the buffer that this thread reads');
       const task = { job, submittedMs: performance.now(), resolve, reject };
       if (priority === 'urgent' && this.estimate([task]) <= MAX_INLINE_MICROSECONDS) this.runHere(task);
-      // Others of this turn go with it.
+      // Other tasks of this iteration join the batch.
       else if (this.waiting.push(task) === 1) setImmediate(() => this.sendBatches());
     });
   }
@@ -137,7 +137,7 @@ export class CodecPool implements RebuildPool {
         this.options.metrics.histogram('codecWait', { type: 'rebuild' }).observe((endMs - submittedMs - runMs) / 1000);
         if ('checksum' in outcome) resolve(outcome.checksum);
         else reject(new DcacheError(outcome.code, outcome.message));
-        // To put a segment where it belongs takes longer than anything here: each has a turn of its own.
+        // Installing a segment is the slowest part, so each gets an iteration of its own.
         await nextIteration();
       }
     } catch (cause) {
@@ -174,13 +174,14 @@ export class CodecPool implements RebuildPool {
       minThreads: 0,
       maxThreads: threads,
       idleTimeout: idleTimeoutMs,
-      // Otherwise a thread stands still between batches, and does not let go of memory that it has seen.
+      // With atomics, a thread blocks between batches and never releases the buffers that it has seen.
       atomics: 'disabled',
       niceIncrement: process.platform === 'linux' ? NICE_INCREMENT : 0,
       recordTiming: false,
       workerHistogram: false,
     });
-    // Piscina would leave the batch of a thread that dies while it starts waiting for ever. It tells the two ways to die by different events.
+    // Piscina never settles the batch of a thread that dies during startup, and emits a different event for each kind
+    // of death.
     const onDeath = (): void => queueMicrotask(() => this.discardIfStuck(piscina));
     piscina.on('error', onDeath);
     piscina.on('workerDestroy', onDeath);

@@ -24,7 +24,7 @@ export type Outcome = { readonly runMs: number } & (
   | { readonly code: ErrorCode; readonly message: string }
 );
 
-const { k, m, kernel } = workerData as WorkerSetup; // set by CodecPool
+const { k, m, kernel } = workerData as WorkerSetup; // `CodecPool` sets this.
 const codec = new ErasureCodec(erasureCode(k, m), kernel === 'loop' ? loopKernel : chooseKernel().kernel);
 
 export default function runBatch(jobs: readonly RebuildJob[]): Outcome[] {

@@ -18,10 +18,10 @@ test('what waits to be used again is bounded', () => {
   expect(buffers.idleBytes).toBe(16 * MIB);
 });
 
-test('a buffer is given back once, and whole', () => {
+test('a buffer is released once, and whole', () => {
   const buffers = new ShardBuffers();
   const buffer = buffers.take(4096);
-  expect(() => buffers.giveBack(buffer.subarray(8))).toThrow('whole');
+  expect(() => buffers.giveBack(buffer.subarray(8))).toThrow('complete');
   buffers.giveBack(buffer);
   expect(() => buffers.giveBack(buffer)).toThrow('once');
 });

@@ -44,9 +44,9 @@ test('a reader gets the same object until something new is published', () => {
 
 test('memory of another group is refused', () => {
   const memory = newPublishedNumbers(['one']);
-  expect(() => new NumbersReader(memory, NAMES)).toThrow(/belong together/);
-  expect(() => new NumbersWriter(memory, NAMES)).toThrow(/belong together/);
-  expect(() => newPublishedNumbers(['twin', 'twin'])).toThrow(/names of their own/);
+  expect(() => new NumbersReader(memory, NAMES)).toThrow(/matches the published numbers/);
+  expect(() => new NumbersWriter(memory, NAMES)).toThrow(/matches the published numbers/);
+  expect(() => newPublishedNumbers(['twin', 'twin'])).toThrow(/distinct names/);
 });
 
 test('a reader that is overtaken while it reads starts again, wherever that happens', () => {

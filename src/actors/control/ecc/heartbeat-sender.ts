@@ -102,7 +102,7 @@ export class HeartbeatSender {
   onReport(report: DataReport): void {
     const isNew = this.waitsForJournal || !sameRequests(report, this.report);
     this.waitsForJournal = false;
-    // Who is about to stop hands one group over after the other: the change of the map is its turn for the next.
+    // A stopping node hands over one group at a time, and each map change lets it begin the next.
     const isNextTurn = report.leaving && report.mapIndex > this.report.mapIndex;
     this.report = report;
     if (isNew || isNextTurn) this.beat();
@@ -121,7 +121,7 @@ export class HeartbeatSender {
     if (reply.leaveRefused) this.deps.onLeaveRefused();
     if (reply.incarnation === this.deps.self.incarnation && reply.term > this.answeredIn) {
       this.answeredIn = reply.term;
-      // The leader waits for the proof that this is the life of the node that lasts.
+      // The leader grants a lease only after another heartbeat has confirmed this incarnation.
       if (reply.leaseMs === 0) this.beat();
     }
     this.onUnreachable(reply.unreachable);

@@ -72,7 +72,7 @@ export class Founding {
       this.deps.onPlace(outcome);
       return;
     }
-    // One that starts or stops may end a connection as well, but not twice.
+    // A peer that starts or stops may close one connection too, but not two.
     const isUnsafe = this.unsafe.every((message) => message !== undefined);
     this.deps.onProgress(outcome ?? (isUnsafe ? this.unsafe[0] : undefined));
     this.deps.scheduler.after(this.deps.prng.between(ROUND_MS, 2 * ROUND_MS), () => {

@@ -60,7 +60,7 @@ export class KnownPeers {
       this.found.set(speaker.nodeId, speaker.incarnation);
       this.deps.onFound(speaker);
     } catch (error) {
-      // Not there, or not to be listened to: it stays unknown.
+      // The peer is unreachable or was rejected, so it stays unknown.
       if (!(error instanceof DcacheError)) throw error;
     }
   }

@@ -109,7 +109,7 @@ export class Membership {
           `${speaker.controlAddress} with the same data directory`,
       );
     }
-    // Nothing of what a speaker says is proven; a crowd of strangers must not fill the memory.
+    // Handshake identities are unauthenticated, so their number is bounded.
     const isKnown = this.peerIdentities.has(speaker.raftId) || this.deps.members.byRaftId(speaker.raftId) !== undefined;
     if (isKnown || this.peerIdentities.size < LIMITS.maxNodes) this.peerIdentities.set(speaker.raftId, speaker);
   }
@@ -134,7 +134,7 @@ export class Membership {
     const { id: self, peers } = raft.status();
     for (const { id, recentlyActive } of peers) {
       if (recentlyActive || id === self) this.silentTicks.delete(id);
-      // The tick in which this node came to lead, or heard of it last, may be over in a moment.
+      // The current tick may be almost over, so it does not count as silence.
       else this.silentTicks.set(id, (this.silentTicks.get(id) ?? -1) + 1);
     }
   }
@@ -169,7 +169,7 @@ export class Membership {
    * that does not support the version.
    */
   private maybeRaiseVersion(): void {
-    // Behind a founding that is not committed it would have others take that for the one that counts (cluster-identity.ts).
+    // An entry after an uncommitted founding would make others adopt that cluster id (cluster-identity.ts).
     if (this.deps.members.clusterId === undefined) return;
     const { version } = this.versionPlan;
     if (version <= this.deps.members.version || this.admissions > 0 || !this.deps.hasTakenOver()) return;
@@ -232,12 +232,12 @@ export class Membership {
     }
     this.checkWorkerCount(speaker);
     const before = namesakes.at(-1);
-    // A founder that has never told where clients find it was never there: it has nothing that could be lost.
+    // A founder that has never announced a client address never ran, and has no data to lose.
     const hasBeenHere = before !== undefined && before.clientAddress !== '';
     if (hasBeenHere && before.controlAddress !== controlAddress && !replaces) {
       throw isElsewhere(before, controlAddress);
     }
-    // One more than allowed while a node that lost its disk is replaced.
+    // The limit may be exceeded by one while a node that lost its disk is replaced.
     if (namesakes.length === 0 && members.list.length >= LIMITS.maxNodes) throw tooManyNodes();
     const raftId = members.nextRaftId as RaftId;
     const addresses = { controlAddress, clientAddress, httpAddress, dataAddress };

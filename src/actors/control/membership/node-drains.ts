@@ -144,7 +144,7 @@ export class NodeDrains {
     const isMoving = groups.some(({ joining }) => joining.some(({ takes }) => takes !== undefined));
     const hasMoved = isMoving || held.length !== emptying.places;
     if (hasMoved) waiting.emptying = { places: held.length, sinceMs: nowMs };
-    // Also between others: its own places have their turn when that is done.
+    // A move between other nodes also counts, because this node's positions move next.
     if (isMoving && monitor.mayBeUp(nodeId, nowMs)) return true;
     const stands = !hasMoved && nowMs - emptying.sinceMs >= STANDSTILL_MS;
     if (!stands && planEmptying(map(), monitor.observations(nowMs), nodeId) !== undefined) return true;

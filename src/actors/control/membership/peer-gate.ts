@@ -48,7 +48,7 @@ export class PeerGate {
       return;
     }
     const isStranger = other.clusterId !== '' && !this.knownPeers.includes(other);
-    if (isStranger && self.raftId === 0) return; // it may ask, and is told that nobody has a place here
+    if (isStranger && self.raftId === 0) return; // A stranger may query a node that is not a member either.
     if (isStranger) {
       throw new DcacheError(
         'UNREACHABLE',
@@ -91,7 +91,7 @@ export class PeerBook {
     if (listed !== undefined && listed.nodeId !== nodeId) return false;
     const known = this.introduced.get(raftId) ?? listed;
     if (known?.controlAddress === controlAddress) return false;
-    // What a speaker says of itself is not proven; a crowd of strangers must not fill the memory.
+    // Handshake identities are unauthenticated, so their number is bounded.
     if (!this.introduced.has(raftId) && this.introduced.size >= LIMITS.maxNodes) return false;
     this.introduced.set(raftId, { raftId, nodeId, controlAddress });
     return true;

@@ -56,7 +56,7 @@ export class SpareFollowers {
       const held = this.held.get(message.to);
       if (held !== undefined) {
         if (hold(held, message)) continue;
-        // Somebody waits there for the answer to a read, or something is out of the ordinary.
+        // The message answers a read or reports an exception, and must not be delayed.
         this.held.delete(message.to);
         now.push(...messagesOf(held));
       }

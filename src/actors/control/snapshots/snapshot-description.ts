@@ -60,7 +60,7 @@ export function decodeDescription(data: Uint8Array): SnapshotDescription {
   if (format < FORMAT_WITHOUT_MAP || format > FORMAT)
     throw new MalformedBytes(`snapshot description of format ${format}, this version reads 1 to ${FORMAT}`);
   const name = new TextDecoder().decode(reader.lengthAndBytes());
-  // It comes over the network and names a file: nothing but what snapshotName makes.
+  // The name comes from the network and becomes a path, so only names from `snapshotName` are accepted.
   if (indexOfSnapshot(name) === undefined) throw new MalformedBytes('not the name of a snapshot');
   const bytes = reader.varint();
   const checksum = reader.varint();

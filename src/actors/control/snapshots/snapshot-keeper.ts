@@ -141,7 +141,7 @@ export class SnapshotKeeper {
     const named = this.currentFile()?.name;
     const kept = [...(named === undefined ? [] : [named]), ...this.restoring.map(({ name }) => name)];
     this.files.removeUpTo(snapshot.metadata.index, kept).catch((error: unknown) => {
-      // Old files only take up room; the next snapshot tries again.
+      // Old files only waste disk space, and the next snapshot removes them.
       this.logger.warn(errorFields(error), 'old snapshots could not be removed');
     });
   }

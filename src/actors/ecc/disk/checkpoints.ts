@@ -316,7 +316,7 @@ export class Checkpoints {
     };
     journal.end().then(onEnded, (error: unknown) => {
       this.onFailure(error);
-      // What is left would be taken for all that this life has acknowledged.
+      // The remaining files would be mistaken for everything that this incarnation has acknowledged.
       if (!journal.isWaitedFor) return onEnded();
       if (this.state === 'ending') this.cancelLook = scheduler.after(rules.secondMs, () => this.endJournal(journal));
     });
@@ -376,7 +376,7 @@ export class Checkpoints {
 
   private maybeName(journal: Journal, group: KeptGroup, next: NextImage): void {
     const { deps } = this;
-    // A primary tells what is durable to those of whom it has heard that they have a journal.
+    // A primary sends its durable index only to members that have reported a journal.
     if (next.indexes.some(({ log, index }) => log.durableIndex < index)) return deps.onProgress(group.id);
     if (journal.flushed < next.recorded) return;
     next.state = 'naming';
@@ -397,7 +397,7 @@ export class Checkpoints {
     if (group.next !== next) return;
     group.dropNext();
     this.onFailure(error);
-    // A learner would wait for its image for ever.
+    // A learner would otherwise wait for its image indefinitely.
     if (journal !== undefined && this.state === 'open' && !journal.isWaitedFor) this.endJournal(journal);
     else this.retryAtMs = deps.scheduler.nowMs() + deps.rules.retryMs;
   }

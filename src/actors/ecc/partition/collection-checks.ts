@@ -62,7 +62,7 @@ export class CollectionChecks {
       if (!hash.isReadable(progress.next)) progress.isWhole = false;
       if (!hash.isReadable(ROOT_BUCKET + progress.next)) progress.isWhole = false;
     }
-    // Those that it grows by from now on are new.
+    // Buckets that are added from now on need no check.
     if (end === rows) progress.next = Infinity;
     this.progress.set(pending, progress);
     this.attemptLater(pending);

@@ -38,7 +38,7 @@ export class Decisions {
     this.decisions = new KvDecisions({
       segments: () => primary.store,
       nextVersion: (key) => primary.nextVersion(primary.store.partition.keyTag(key)),
-      // Which values are cold is the business of the primary alone: its evictions are logged as what they remove.
+      // Only the primary tracks recency. Its evictions are logged as deletes.
       onHit: () => primary.store.touchTag(primary.store.entry.tag),
       removesExpired: true,
     });

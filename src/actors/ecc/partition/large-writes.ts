@@ -58,7 +58,7 @@ class ChangedValue {
       part = old.parts[++this.nextPart];
     }
     const isWhole = this.nextPart === old.parts.length;
-    // Behind the old value there are only blanks and the change.
+    // Only zeros and the change follow the old value.
     const from = Math.max(start - change.offset, 0);
     const to = isWhole ? change.bytes.length : Math.max(this.filledBytes - change.offset, 0);
     if (from < to) target.set(change.bytes.subarray(from, to), change.offset + from);

@@ -129,7 +129,7 @@ export class PartitionMaintenance {
   relieve(budgetBytes: number, terms: ReliefTerms = {}): boolean {
     const { primary, clock } = this.deps;
     if (this.deps.hasEnded() || !primary.serving) return false;
-    // Nobody can say yet what there is to gain.
+    // The reclaimable memory is not known yet.
     if (primary.memory.isReleasing || primary.isFull || this.deps.isDraining()) return true;
     if (this.deps.change(() => primary.store.relieve(clock.timeMs(), budgetBytes, terms)).result) return true;
     if (terms.onlyCleans === true) return false;
@@ -178,7 +178,7 @@ export class PartitionMaintenance {
       memory.onHelped(result || this.elsewhere.relieve(true) || mayEvictLater);
       if (memory.isReleasing) this.helpedAtMs = nowMs;
     }
-    // Where nobody writes, nobody would hear of it.
+    // An idle partition would otherwise never learn of a member's shortage.
     const isOld = !memory.areNeedsKnownSince(nowMs - STANDING_NEWS_MS);
     if ((memory.isCalledOn || isOld) && memory.ask(memory.deniedBytes, nowMs)) this.deps.onChanged();
   }
@@ -295,7 +295,7 @@ class UpkeepElsewhere {
     if (scheduler.nowMs() >= this.fruitlessUntilMs) this.fruitless.clear();
     const { store } = primary;
     let wanted = store.reclaimElsewhere(clock.timeMs(), isLastResort);
-    // What cannot be moved for want of room can be ended, perhaps.
+    // Records that cannot be moved for lack of memory may be evictable.
     if (this.isFruitless(wanted)) wanted = store.reclaimElsewhere(clock.timeMs(), isLastResort, false);
     if (wanted === undefined || this.isFruitless(wanted)) return false;
     const { number } = wanted;

@@ -162,7 +162,7 @@ export class PartitionScripts {
     const { unchanged = scripts.seen, requests = scripts.changes() } = answer;
     const refusal = isLong ? tooManyChanges(requests.length) : undefined;
     if (refusal !== undefined) return pending.failed(refusal);
-    // It leaves out what it has deleted without finding it.
+    // A time-sliced script omits its deletes of missing keys.
     if (isLong) decisions.forgetMisses();
     const missing = requests.find((part) => decisions.recordsNeeded(part).length > 0);
     if (missing !== undefined) return this.fetchPart(pending, missing);
@@ -189,11 +189,11 @@ export class PartitionScripts {
     }, true);
     if (write.mayUseReserve === true) this.way.onConsumerWrite(table.liveBytes - liveBytesBefore);
     if (result.type === 'transaction' && result.replies === null) {
-      // One of its keys had to go, to make room or since its time was over.
+      // One of its keys was evicted or has expired.
       return scheduler.nextIteration(() => this.way.attempt(pending));
     }
     if (index > 0) pending.mayHaveApplied = true;
-    // A long one does not name all that it has looked at.
+    // A time-sliced script does not list all the keys that it has read.
     if (isLongScript(pending.request)) this.deps.holds?.recalls.spreadToAll();
     this.way.noteWrite(write, result, nowMs);
     const answer = result.type === 'transaction' ? done : result;

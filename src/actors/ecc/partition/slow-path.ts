@@ -225,7 +225,7 @@ export class SlowPath {
 
   private scan(pending: PendingRequest, request: ScanRequest): void {
     const { primary, decisions, clock } = this.deps;
-    this.upkeep.step(); // what is over and left out must be gone for a later primary as well (I2)
+    this.upkeep.step(); // A key that the scan omits as expired must be gone for a later primary too (I2).
     try {
       const { records } = this.service;
       const needs = pageNeeds(primary.store, request, records.countOf(pending));
@@ -311,7 +311,7 @@ export class SlowPath {
   }
 
   noteWrite(request: KeyWrite, reply: KvReply, nowMs: number): void {
-    // From here on its keys wait together, those that a script has built as well (I30 d).
+    // From here on its keys share their invalidations, including those that a script has computed (I30 d).
     if (request.type === 'transaction') this.deps.holds?.recallsFor(request);
     if (!this.service.news.watch.wantsEvents) return;
     const { lastIndex, commitIndex } = this.deps.primary;

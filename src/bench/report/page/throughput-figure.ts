@@ -16,7 +16,7 @@ export function throughputFigure(run: LabelledRun): Figure {
     `The longest stall was ${amount(report.longestStallMs)} ms, starting at ` +
     `${seconds(report.longestStallAtMs)} (shaded).`;
   const rows = summedUp(report);
-  // By the time that is shown: what happened at 5.96 s is told as of 6.0 s, and looked for there.
+  // Rows are matched by the displayed time, so an event at 5.96 s is looked up at 6.0 s.
   const rowOf = ({ atMs }: FaultRecord): Row | undefined =>
     rows.findLast((row) => row.atMs <= Math.round(atMs / 100) * 100);
   const faults = report.faults.map(

@@ -31,7 +31,7 @@ export default class ClusterRemove extends BaseCommand {
   async run(): Promise<object> {
     const { args, flags } = await this.parse(ClusterRemove);
     const { node } = args;
-    // It learns of the others: the only node that was named may be the one that is out in the end.
+    // The source discovers the other nodes, because the only given one may be the node that is removed.
     const source = reportSource(flags);
     const before = await source.fetch();
     refuseRunningWorker(before, node);
@@ -67,7 +67,7 @@ export default class ClusterRemove extends BaseCommand {
       } catch (error) {
         if (!(error instanceof DcacheError)) throw error;
         const now = await newestOf(source, seen);
-        // Done, and the answer came too late.
+        // The removal succeeded, but its reply was late.
         if (isMember(before, node) && !isMember(now, node)) return;
         if (error.code !== 'DEADLINE_EXCEEDED' || progressOf(now, leaving) === progressOf(seen, leaving)) throw error;
         seen = now;

@@ -45,7 +45,7 @@ export default class ClusterScrub extends BaseCommand {
         return isBack(report, node) ? { nodeId, progress } : { nodeId, progress, problem: 'it is not in sync yet' };
       } catch (error) {
         const failure = asDcacheError(error);
-        // It holds for the whole cluster: there is nothing to scrub.
+        // This applies to the whole cluster, which has nothing to scrub.
         if (failure.code === 'INVALID_ARGUMENT') throw failure;
         this.tell({ event: 'failed', node: nodeId, code: failure.code, message: failure.message });
         return { nodeId, problem: failure.message };

@@ -47,7 +47,7 @@ export default class KvIncr extends BaseCommand {
       try {
         return await (typeof by === 'bigint' ? client.increment(key, by) : client.add(key, by));
       } catch (error) {
-        // What the value is only explains the refusal, which is told in any case.
+        // The value is read only to explain the error.
         throw notNumber(error, await client.get(key).catch(() => undefined), isWhole) ?? error;
       }
     });

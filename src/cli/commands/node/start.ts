@@ -26,12 +26,12 @@ export default class NodeStart extends BaseCommand {
   private voice: NodeReporter | undefined;
 
   async run(): Promise<void> {
-    // Also for what is wrong with the flags.
+    // Errors in the flags are reported in this format too.
     this.voice = await jsonReporter({ logFormat: process.env['DCACHE_LOG_FORMAT'] });
     const { flags } = await this.parse(NodeStart);
     const options = withWorkerOptions(await nodeOptions(flags));
     this.voice = await jsonReporter(options);
-    // Standard output is the log's.
+    // Standard output is reserved for the log.
     const say = (line: string): void => {
       const whole = reaching(line);
       if (this.voice !== undefined) this.voice.say(whole);

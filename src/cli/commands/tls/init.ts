@@ -96,7 +96,7 @@ export default class TlsInit extends BaseCommand {
       );
     }
 
-    // Few commands want it.
+    // The import is lazy, because few commands need it.
     const { newCertificateAuthority, signedBy } = await import('../../certificate-authority.js');
     mkdirSync(dir, { recursive: true });
     const authority = isNew ? await newCertificateAuthority('dcache', validFor(AUTHORITY_DAYS)) : readAuthority(dir);

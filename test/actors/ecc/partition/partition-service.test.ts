@@ -235,7 +235,7 @@ describe('scan and count', () => {
     expect(count.outcome).toEqual({ type: 'count', keys: 1 });
   });
 
-  test('a cursor that no scan has given is refused', () => {
+  test('an invalid scan cursor is refused', () => {
     expect(served.execute({ ...SCAN, cursor: bytes('x') }).outcome).toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });
